@@ -91,7 +91,7 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "repeat_moved_out_of_order",
-        place: "node/server/src/ports/redis_port/session/relay.rs",
+        place: "node/server/src/ports/redis_port/run/relay.rs",
         bug: "A pipeline goes on while one of its commands follows its slot.",
         needs: Shards(Suspension),
         finder: "a pipeline during the suspension",

@@ -13,11 +13,13 @@
 
 mod acl;
 mod answer;
+mod arguments;
 mod blocking;
 mod changes;
 mod clients;
 mod cluster;
 mod commands;
+mod connection;
 mod cursors;
 mod endpoint;
 mod execute;
@@ -25,18 +27,26 @@ mod info;
 mod key_count;
 mod listener;
 mod long_trial;
+mod mark;
+mod messages;
 mod node_call;
+mod order;
 mod outage;
 mod parameters;
 mod part;
+mod pass;
 mod peers;
+mod plan;
 mod pops;
 mod proposal;
 mod publish;
 mod range;
 mod read;
+mod record;
 mod registry;
 mod relay;
+mod replies;
+mod run;
 mod samples;
 mod saves;
 mod sentinel;
@@ -68,8 +78,7 @@ use tokio::task::JoinSet;
 
 use super::connections::PortContext;
 use super::connections::caller::Caller;
-use super::connections::connection;
-use super::connections::connection::End;
+use super::connections::connection::{End, serve};
 use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
 use super::connections::log_panic;
 use super::services::Services;
@@ -393,7 +402,7 @@ async fn meet_and_serve(
             };
             let _counted = context.metrics.connected();
             let session = Session::new(context, caller, gate, slot, mode);
-            connection::serve(stream, unauthenticated, session, port, stop).await
+            serve(stream, unauthenticated, session, port, stop).await
         }
         Accepted::NotTls(stream) => {
             let (connections, reason) = (context.port.slots.metrics(), HandshakeRefusal::Plaintext);

@@ -106,6 +106,19 @@ pub(super) fn apply_failure(reply: &CommandReply) -> Option<Failure> {
     })
 }
 
+/// The failure of a command that apply would not know yet.
+pub(super) fn needs_upgrade(features: u32, is_held: bool) -> Failure {
+    let hold = if is_held {
+        " and `kelp upgrade finish` has run"
+    } else {
+        ""
+    };
+    Failure::unavailable(format!(
+        "this command needs feature version {features}, which starts once all members are upgraded \
+         and reachable{hold}; not executed"
+    ))
+}
+
 pub(super) fn value_too_large(features: u32) -> Failure {
     let bytes_max = value_bytes_max(features);
     Failure::new(format!(

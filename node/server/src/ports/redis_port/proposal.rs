@@ -9,12 +9,12 @@ use kelp_raft::{
 use kelp_seams::Monotonic;
 
 use super::RedisContext;
-use super::answer::{apply_failure, outcome_failure};
+use super::answer::{apply_failure, needs_upgrade, outcome_failure};
 use super::clients::Client;
 use super::execute::{Call, Executed};
 use super::outage::WAIT_TIME_MAX;
 use super::timeouts::REPLY_TIME_MAX;
-use crate::ports::failure::{Failure, Result};
+use crate::ports::failure::Result;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// The pause before a write that was not executed is sent again: about one commit.
@@ -55,9 +55,7 @@ impl RedisContext {
                 .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
                 .await
         {
-            return Err(Failure::unavailable(format!(
-                "this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
-            )));
+            return Err(needs_upgrade(REDIS_FEATURES, false));
         }
         let (request, time_max) = call.encode(&replica.raft)?;
         let command = Operation::Redis { request }.command(call.database);

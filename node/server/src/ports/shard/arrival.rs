@@ -28,11 +28,11 @@ pub(crate) fn refusal(
 }
 
 /// Checks a command of the Redis port, and copies its arguments only if that is needed.
-pub(crate) fn check_redis(
+pub(crate) fn check_redis<'a>(
     database: u8,
     command: &Command,
     is_cluster: bool,
-    arguments: impl FnOnce() -> Vec<Bytes>,
+    arguments: impl FnOnce() -> &'a [Bytes],
 ) -> Result<Scope, Violation> {
     if has_only_one_key(command) {
         return Ok(Scope::Empty);
@@ -42,7 +42,7 @@ pub(crate) fn check_redis(
     } else {
         Sent::Alone
     };
-    check_command(database, &arguments(), sent)
+    check_command(database, arguments(), sent)
 }
 
 /// Checks a request of the client port.

@@ -2,14 +2,15 @@
 
 use std::fmt::Display;
 
-use kelp_wire::MAGIC;
+use kelp_wire::{MAGIC, RespError};
 
-use crate::ports::connections::caller::Caller;
-use crate::ports::redis_port::RedisContext;
+use crate::ports::connections::connection::Frame;
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::listener::PORT;
+use crate::ports::redis_port::run::parts::Parts;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
-pub(super) const BINARY: &str =
+pub(crate) const BINARY: &str =
     "ERR Protocol error: this port speaks the protocol of Redis; the client port is another one";
 
 /// Detects cross-protocol attacks: a web page can make a browser send commands in an HTTP body.
@@ -17,17 +18,27 @@ const HTTP: [&[u8]; 2] = [b"POST", b"Host:"];
 
 /// Whether a command is the beginning of an HTTP request.
 #[inline]
-pub(super) fn is_http(name: &[u8]) -> bool {
+pub(crate) fn is_http(name: &[u8]) -> bool {
     HTTP.iter().any(|line| name.eq_ignore_ascii_case(line))
 }
 
 /// Whether a connection begins with the binary protocol. Its client would wait forever for a reply.
-pub(super) fn is_binary(input: &[u8]) -> bool {
+pub(crate) fn is_binary(input: &[u8]) -> bool {
     input.first() == Some(&MAGIC)
 }
 
 /// Counts and logs a client that does not speak the protocol of Redis.
-pub(super) fn note_wrong_protocol(context: &RedisContext, caller: &Caller, detail: &dyn Display) {
+pub(crate) fn note_wrong_protocol(parts: &Parts, detail: &dyn Display) {
+    let (context, caller) = (&parts.context, &parts.connection.login.caller);
     let (connections, address) = (context.port.slots.metrics(), caller.address());
     connections.rejected(PORT, HandshakeRefusal::Protocol, address, None, detail);
+}
+
+pub(crate) fn refuse_malformed(parts: &mut Parts, error: RespError) -> Frame {
+    tracing::debug!(%error, "redis client sent a malformed command");
+    if parts.replies.slots.is_unused() {
+        note_wrong_protocol(parts, &error);
+    }
+    parts.closing_message(Failure::new(format!("ERR {error}")));
+    Frame::Broken
 }

@@ -1,5 +1,4 @@
-//! The check of each command against the rights of the connection's user, and what follows when
-//! those change.
+//! The check of each command against the rights of the connection's user. A login is a part of it.
 //!
 //! The gate's table may lag. Reads and writes are checked again on their view or in apply, so only
 //! what the node executes itself, and each refusal, waits for the newest table.
@@ -10,121 +9,162 @@ use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{ConnectionCommand, NodeCommand, Route};
 use kelp_redis::shard::needs_map;
 use kelp_redis::table::Flag;
+use kelp_wire::Status;
 
-use super::Session;
-use super::login::runs_on_node;
-use crate::access::RightsCheck;
+use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::FULL;
-use crate::ports::redis_port::clients::Interrupt;
+use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::connection::greetings::Hello;
+use crate::ports::redis_port::connection::login::runs_on_node;
+use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::state::Queued;
 
-impl Session {
-    /// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
-    /// presented again.
-    pub(super) fn check(&mut self, command: &Command, arguments: &[Bytes]) -> Option<Result<()>> {
-        match command.route {
-            Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
-                return self.check_auth(&arguments[1..]);
-            }
-            Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
-                return self.check_hello(&arguments[1..]);
-            }
-            _ if command.has(Flag::NoAuth) => return Some(Ok(())),
-            _ => {}
-        }
-        let (transaction, database) = (&self.transaction, self.database);
-        let verdict = self.login.gate.decide(|rights| {
-            rights.check_in(
-                transaction.selected().unwrap_or(database),
-                command,
-                arguments,
-            )?;
-            let mut checked = if transaction.is_open() {
-                RightsCheck::Repeated
-            } else {
-                last_check(command)
-            };
-            if command.is_exec() {
-                let mut database = database;
-                for Queued {
-                    command, arguments, ..
-                } in transaction.queued()
-                {
-                    rights.check_in(database, command, arguments)?;
-                    database = command.selected_database(arguments).unwrap_or(database);
-                    checked = checked.max(last_check(command));
-                }
-            }
-            Ok(checked)
-        });
-        let needs_map =
-            || Command::resolve(arguments).is_ok_and(|own| needs_map(own.innermost(arguments).0));
-        let verdict = self.login.gate.with_map(verdict, needs_map);
-        let now = || self.pass.now(&self.context);
-        if self.login.waits_for_rights(&verdict, &self.context, now) {
-            self.client.wake();
-            return None;
-        }
-        self.login.outcome_of(verdict)
-    }
+const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
+                           default user. Are you sure your configuration is correct?";
 
-    /// Takes a table that has changed within this pass. Call it between taking a view or a message
-    /// and using it. Returns whether the user has changed.
-    pub(super) fn follow_table(&mut self) -> bool {
-        let has_changed = self.login.gate.refresh();
-        if has_changed {
-            self.follow_user();
-            // The connection has already had its turn to see that the user is gone.
-            self.client.wake();
-        }
-        has_changed
-    }
+const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client already \
+    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
+    authenticate the client and select the RESP protocol version at the same time";
 
-    /// Ends what the connection's user, which is new or has changed, may no longer do.
-    pub(super) fn follow_user(&mut self) {
-        self.show_user();
-        if !self.login.take_slot(&self.context, &self.client) {
-            self.closing_message(&Failure::new(FULL));
-        }
-        if self.login.gate.user().is_none() {
-            self.tasks.paused = None;
-            self.recipient.stop();
-            return self.interrupt(Some(Failure::NO_LOGIN));
-        }
-        if !self.recipient.is_allowed(&self.login, self.database) {
-            self.recipient.stop();
-            self.client.quit();
-            return self.interrupt(None);
-        }
-        if !self.login.may_read_all() {
-            // The client may cache keys whose changes it no longer receives.
-            self.recipient.invalidate_all();
-        }
-        if let Some(call) = &self.tasks.blocked
-            && let Err(error) = self
-                .login
-                .check_again(|rights| rights.check_request_in(call.database, &call.request))
-        {
-            self.interrupt(Some(error));
-        }
+/// Checks the arity and the rights, and returns the command's row. `found` is the row of its name, and
+/// becomes that of its subcommand. `None`: it must be presented again.
+#[inline]
+pub(super) fn allow(
+    parts: &mut Parts,
+    found: &mut Option<&'static Command>,
+    arguments: &Arguments<'_>,
+) -> Option<Result<&'static Command>> {
+    let connection = &parts.connection;
+    // This needs no copy. A transaction may have selected another database.
+    if let Some(command) = *found
+        && command.takes(arguments.sent.len())
+        && !connection.transaction.is_open()
+        && connection
+            .login
+            .is_surely_allowed(connection.database, command, arguments.first())
+    {
+        return Some(Ok(command));
     }
+    let command = match Command::resolve(arguments.words()) {
+        Ok(command) => *found.insert(command),
+        Err(error) => return Some(Err(error.into())),
+    };
+    Some(check(parts, command, arguments.words())?.map(|()| command))
+}
 
-    /// Updates the user that CLIENT LIST shows.
-    pub(super) fn show_user(&self) {
-        self.login
+/// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
+/// presented again.
+#[inline(never)]
+fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Result<()>> {
+    match command.route {
+        Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
+            return check_auth(parts, &arguments[1..]);
+        }
+        Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
+            return check_hello(parts, &arguments[1..]);
+        }
+        _ if command.has(Flag::NoAuth) => return Some(Ok(())),
+        _ => {}
+    }
+    let (transaction, database) = (&parts.connection.transaction, parts.connection.database);
+    let verdict = parts.connection.login.gate.decide(|rights| {
+        rights.check_in(
+            transaction.selected().unwrap_or(database),
+            command,
+            arguments,
+        )?;
+        let mut checked = if transaction.is_open() {
+            RightsCheck::Repeated
+        } else {
+            last_check(command)
+        };
+        if command.is_exec() {
+            let mut database = database;
+            for Queued {
+                command, arguments, ..
+            } in transaction.queued()
+            {
+                rights.check_in(database, command, arguments)?;
+                database = command.selected_database(arguments).unwrap_or(database);
+                checked = checked.max(last_check(command));
+            }
+        }
+        Ok(checked)
+    });
+    let needs_map =
+        || Command::resolve(arguments).is_ok_and(|own| needs_map(own.innermost(arguments).0));
+    let verdict = parts.connection.login.gate.with_map(verdict, needs_map);
+    let now = || parts.pass.now(&parts.context);
+    if parts
+        .connection
+        .login
+        .waits_for_rights(&verdict, &parts.context, now)
+    {
+        parts.connection.client.wake();
+        return None;
+    }
+    parts.connection.login.outcome_of(verdict)
+}
+
+/// AUTH [user] password. `None`: it must be presented again.
+fn check_auth(parts: &mut Parts, arguments: &[Bytes]) -> Option<Result<()>> {
+    match arguments {
+        [_] if parts.context.is_default_open() => {
+            // Another node may just have set the password.
+            parts.connection.login.gate.wait_for_table()?;
+            Some(Err(Failure::of(NO_PASSWORD)))
+        }
+        [password] => log_in(parts, b"default", password),
+        [user, password] => log_in(parts, user, password),
+        _ => Some(Err(Failure::SYNTAX)),
+    }
+}
+
+/// Checks all options of HELLO before its login, so that all apply or none.
+fn check_hello(parts: &mut Parts, arguments: &[Bytes]) -> Option<Result<()>> {
+    match Hello::parse(arguments).map(|hello| hello.login) {
+        Err(error) => Some(Err(error)),
+        Ok(Some((user, password))) => log_in(parts, user, password),
+        Ok(None) => match parts
+            .connection
+            .login
             .gate
-            .user_name()
-            .clone_into(&mut self.client.details().user);
+            .decide(|_| Ok(RightsCheck::Repeated))
+        {
+            Verdict::Refused(AccessRefusal::NoLogin) => Some(Err(
+                Failure::of(HELLO_WITHOUT_LOGIN).caused_by(Status::Refused)
+            )),
+            verdict => parts.connection.login.outcome_of(verdict),
+        },
     }
+}
 
-    /// Ends a blocking command with an error, or without a reply.
-    fn interrupt(&self, error: Option<Failure>) {
-        let sender = self.client.details().interrupt.take();
-        if let Some((sender, error)) = sender.zip(error) {
-            let _sent_or_served = sender.send(Interrupt::Refused(error));
-        }
+/// Waits for the replies to all earlier commands, which belong to the former user.
+fn log_in(parts: &mut Parts, user: &[u8], password: &[u8]) -> Option<Result<()>> {
+    if parts.connection.only_receives() {
+        // The command is refused in this state, like most others.
+        return Some(Ok(()));
     }
+    if parts.connection.transaction.is_open() {
+        let text = "ERR Command not allowed inside a transaction";
+        return Some(Err(Failure::of(text)));
+    }
+    if !parts.order.admits_login(&parts.replies.slots) {
+        return None;
+    }
+    let verdict = parts.connection.login.gate.log_in(user, password);
+    if verdict == Verdict::Allowed {
+        if !parts
+            .connection
+            .login
+            .take_slot(&parts.context, &parts.connection.client)
+        {
+            return Some(Err(Failure::of(FULL)));
+        }
+        parts.connection.follow_user(&mut parts.replies);
+    }
+    parts.connection.login.outcome_of(verdict)
 }
 
 /// The commands of transactions only lead to a request, which is checked again.

@@ -68,7 +68,7 @@ impl ReplyOrder {
     /// Opens a slot for output that answers no command. CLIENT REPLY does not silence it.
     #[inline]
     pub(crate) fn open(&mut self) -> u64 {
-        let slot = self.first + u64::try_from(self.waiting.len()).expect("few commands wait");
+        let slot = self.next_slot();
         self.waiting.push_back(None);
         slot
     }
@@ -168,6 +168,12 @@ impl ReplyOrder {
         self.first
     }
 
+    /// The slot that is opened next.
+    #[inline]
+    pub(crate) fn next_slot(&self) -> u64 {
+        self.first + self.waiting.len() as u64
+    }
+
     /// Commands whose reply has not been sent.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
@@ -190,24 +196,21 @@ impl ReplyOrder {
         }
     }
 
-    /// Encodes a reply into the output, or into its slot if earlier replies are missing. If
-    /// `encode` returns `None` it has appended nothing, and the slot stays open.
+    /// Encodes a reply into the output, or into its slot if earlier replies are missing.
     #[inline]
-    pub(crate) fn answer<T>(
+    pub(crate) fn answer(
         &mut self,
         slot: u64,
         output: &mut Output,
-        encode: impl FnOnce(&mut BytesMut) -> Option<T>,
-    ) -> Option<T> {
+        encode: impl FnOnce(&mut BytesMut),
+    ) {
         if slot == self.first && self.silent.is_empty() {
-            let result = encode(&mut output.bytes)?;
-            self.pass(output);
-            return Some(result);
+            encode(&mut output.bytes);
+            return self.pass(output);
         }
         let mut reply = BytesMut::new();
-        let result = encode(&mut reply)?;
+        encode(&mut reply);
         self.answer_with(slot, output, reply);
-        Some(result)
     }
 
     /// Like [`answer`](Self::answer), for a reply that was encoded elsewhere.
@@ -258,11 +261,9 @@ mod tests {
         let mut output = Output::default();
         let opened: Vec<u64> = (0..5).map(|_| slots.open()).collect();
         let mut answer = |slots: &mut ReplyOrder, number: usize| {
-            let answered = slots.answer(opened[number], &mut output, |out| {
+            slots.answer(opened[number], &mut output, |out| {
                 out.extend_from_slice(number.to_string().as_bytes());
-                Some(())
             });
-            assert_eq!(answered, Some(()));
             String::from_utf8(output.bytes.to_vec()).unwrap()
         };
         assert_eq!(answer(&mut slots, 2), "");

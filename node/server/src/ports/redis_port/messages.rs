@@ -1,0 +1,163 @@
+//! Moves messages from the client's inbox to its output, as fast as the client reads.
+//!
+//! A message follows the replies to all commands so far, except to a blocked one. So an invalidation
+//! never precedes the value that it invalidates.
+
+use std::time::Duration;
+
+use kelp_redis::Reply;
+use kelp_redis::arguments::integer;
+use kelp_redis::cluster::slot_of;
+use kelp_seams::Monotonic;
+
+use super::clients::Delivery;
+use super::run::parts::Parts;
+use crate::ports::connections::SMALL_REPLY_BYTES;
+
+/// A client that stays this far behind for this long is closed, as in Redis.
+const BEHIND_BYTES: usize = 8 << 20;
+
+const BEHIND_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// A larger message waits while the node's memory overflows. In the inboxes, its subscribers share
+/// one copy.
+const SHORT_MESSAGE_BYTES: usize = SMALL_REPLY_BYTES;
+
+#[derive(Default)]
+pub(super) struct Messages {
+    /// Whether the inbox may hold any.
+    pub(super) are_waiting: bool,
+    behind_since: Option<Monotonic>,
+}
+
+impl Messages {
+    pub(super) fn send(&mut self, parts: &mut Parts) {
+        if !self.are_waiting {
+            return;
+        }
+        // In a slot behind a command that then blocks, a message would wait until that ends.
+        let may_block = parts.order.may_block(&parts.replies.slots);
+        let is_blocked = parts.connection.blocked.is_some();
+        if ((parts.order.is_exclusive() || may_block) && !is_blocked)
+            || self.holds_invalidations(parts)
+        {
+            return;
+        }
+        while self.are_waiting && parts.replies.memory.may_serve() && may_copy_next(parts) {
+            self.are_waiting = send_next(parts, is_blocked);
+        }
+        if parts.connection.client.inbox_bytes() < BEHIND_BYTES {
+            self.behind_since = None;
+            return;
+        }
+        let now = parts.now();
+        if now > *self.behind_since.get_or_insert(now) + BEHIND_TIME_MAX {
+            parts.connection.client.kill_as_slow();
+        }
+    }
+
+    /// With NOLOOP, invalidations wait until the revisions of the connection's writes are known.
+    pub(super) fn holds_invalidations(&self, parts: &Parts) -> bool {
+        self.are_waiting
+            && parts.lane.is_writing()
+            && parts.connection.recipient.tracking.is_no_loop()
+    }
+}
+
+/// Sends the queued messages ahead of the running command, which ends subscriptions.
+pub(super) fn send_messages_first(parts: &mut Parts) {
+    let end = parts.replies.memory.output.len() + parts.connection.client.inbox_bytes();
+    while parts.replies.memory.output.len() < end {
+        if !may_copy_next(parts) {
+            return parts.connection.client.kill_as_slow();
+        }
+        if !send_next(parts, true) {
+            return;
+        }
+    }
+}
+
+/// Whether a message is a keyspace notification that another node delivers, or that names a key
+/// which the user may not read.
+fn is_for_others(parts: &Parts, message: &Reply) -> bool {
+    notified_key(message).is_some_and(|(database, key)| {
+        !parts.connection.login.may_read(key)
+            || database.is_some_and(|database| !parts.connection.login.may_use(database))
+            || (parts.connection.is_cluster() && !parts.context.own_slots().contains(&slot_of(key)))
+    })
+}
+
+/// Whether the next message may be copied to the output.
+fn may_copy_next(parts: &Parts) -> bool {
+    !parts.replies.memory.is_overflowing()
+        || parts.connection.client.next_delivery_bytes() <= SHORT_MESSAGE_BYTES
+}
+
+/// Returns false if there is none.
+fn send_next(parts: &mut Parts, goes_first: bool) -> bool {
+    let delivery = parts.connection.client.next_delivery();
+    if parts.connection.follow_table(&mut parts.replies) && parts.connection.client.is_quitting() {
+        // The user may just have lost the right to this message.
+        return false;
+    }
+    let (login, version) = (&parts.connection.login, parts.connection.version);
+    let made = match delivery {
+        None => return false,
+        Some(Delivery::Message(message)) if is_for_others(parts, &message) => None,
+        Some(Delivery::Message(message)) => {
+            push(parts, &message, goes_first);
+            None
+        }
+        Some(Delivery::Invalidation(keys, revision)) => {
+            let keys = keys.map_or(Reply::Null, Reply::bulks);
+            parts
+                .connection
+                .recipient
+                .route_invalidation(keys, revision, login, version)
+        }
+        Some(Delivery::Change(key, revision)) => parts
+            .connection
+            .recipient
+            .route_change(key, revision, login, version),
+        // Any user can redirect to it, and a library that ignores the channel of a message
+        // would take the name of a key for an event.
+        Some(Delivery::Redirected(_)) if parts.connection.recipient.follows_sentinel() => None,
+        Some(Delivery::Redirected(keys)) => parts
+            .connection
+            .recipient
+            .invalidation(keys, login, version),
+    };
+    if let Some(message) = made {
+        push(parts, &message, goes_first);
+    }
+    true
+}
+
+fn push(parts: &mut Parts, message: &Reply, goes_first: bool) {
+    let version = parts.connection.version;
+    if goes_first || parts.replies.slots.len() == 0 {
+        message.encode_into(version, &mut parts.replies.memory.output.bytes);
+    } else {
+        parts.replies.push(message, version);
+    }
+}
+
+/// The key of a keyspace notification, with its database if the channel names one.
+fn notified_key(message: &Reply) -> Option<(Option<u8>, &[u8])> {
+    let Reply::Push(items) = message else {
+        return None;
+    };
+    let [.., Reply::Bulk(channel), Reply::Bulk(payload)] = &items[..] else {
+        return None;
+    };
+    let database = |rest: &[u8]| {
+        let number = rest.split(|byte| *byte == b'_').next()?;
+        u8::try_from(integer(number).ok()?).ok()
+    };
+    if let Some(rest) = channel.strip_prefix(b"__keyevent@") {
+        return Some((database(rest), payload));
+    }
+    let rest = channel.strip_prefix(b"__keyspace@")?;
+    let key = rest.splitn(2, |byte| *byte == b':').nth(1)?;
+    Some((database(rest), key))
+}

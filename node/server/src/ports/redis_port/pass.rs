@@ -1,0 +1,184 @@
+//! What the commands of one pass over the input share: a clock reading, the node's facts and a view.
+//!
+//! A view serves only commands that had arrived before it was requested. The only voter gets one at
+//! once, which serves the whole pass: that ends with [`Pass::end`], before the socket is read
+//! again. The view that a script has waited for serves the input that had arrived with the script.
+
+use kelp_raft::StateView;
+use kelp_redis::command::Command;
+use kelp_redis::prefetch::COMMAND_COUNT_MIN;
+use kelp_seams::Monotonic;
+
+use super::RedisContext;
+use super::plan::facts::{NodeFacts, Pause};
+use super::replies::recorder::is_observed;
+use crate::ports::shard::OwnSlots;
+
+/// The shortest input with enough commands for a prefetch: `GET k` has 20 bytes.
+const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
+
+#[derive(Default)]
+pub(super) struct Pass {
+    now: Option<Monotonic>,
+    view: Option<StateView>,
+    /// The bytes after the last parsed command that `view` may serve.
+    served_bytes: usize,
+    /// The bytes that had arrived behind the last parsed command.
+    arrived_bytes: usize,
+    /// The bytes behind the last parsed command whose rows were prefetched.
+    pub(super) prefetched_bytes: usize,
+    /// Whether that command was answered directly.
+    has_answered: bool,
+    facts: NodeFacts,
+    /// Whether those are of this pass, and nothing that it has run can have changed them.
+    has_facts: bool,
+    pub(super) last_command: Option<&'static Command>,
+}
+
+/// The input that had arrived behind a command when it was parsed.
+#[derive(Clone, Copy)]
+pub(super) struct Arrived {
+    bytes: usize,
+}
+
+impl Pass {
+    /// Notes a command of `bytes`, at the start of `input_bytes` that are not consumed yet.
+    #[inline]
+    pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
+        self.arrived_bytes = input_bytes - bytes;
+        self.prefetched_bytes = self.prefetched_bytes.saturating_sub(bytes);
+        match self.served_bytes.checked_sub(bytes) {
+            Some(left) => self.served_bytes = left,
+            None => self.view = None,
+        }
+    }
+
+    /// Whether a read was just answered, and is followed by a pipeline that is not prefetched.
+    #[inline]
+    pub(super) fn take_prefetch_wish(&mut self) -> bool {
+        std::mem::take(&mut self.has_answered)
+            && self.prefetched_bytes == 0
+            && self.arrived_bytes >= PIPELINE_BYTES_MIN
+    }
+
+    pub(super) fn arrived(&self) -> Arrived {
+        Arrived {
+            bytes: self.arrived_bytes,
+        }
+    }
+
+    /// Takes a view that was requested after the last parsed command, which `arrived` is of.
+    pub(super) fn share_view(&mut self, view: StateView, arrived: Arrived) {
+        (self.view, self.served_bytes) = (Some(view), arrived.bytes);
+        // The slots are checked after the view is taken.
+        self.forget_facts();
+    }
+
+    #[inline]
+    pub(super) fn now(&mut self, context: &RedisContext) -> Monotonic {
+        *self
+            .now
+            .get_or_insert_with(|| context.port.clock.monotonic())
+    }
+
+    pub(super) fn view(&self) -> Option<&StateView> {
+        self.view.as_ref()
+    }
+
+    /// Takes the view of the only voter, if the node is that. Returns whether the pass has one, on
+    /// which the slots of its facts still hold.
+    pub(super) fn take_view(&mut self, context: &RedisContext) -> bool {
+        // The latency of the command counts from here.
+        self.now(context);
+        let raft = &context.replica().raft;
+        (self.view, self.served_bytes) = (raft.view_alone(), usize::MAX);
+        self.has_facts &= self.facts.slots.map(|own| own.served) == raft.slot_guard().served();
+        self.view.is_some() && self.has_facts
+    }
+
+    #[inline]
+    pub(super) fn facts(&mut self, context: &RedisContext) -> &NodeFacts {
+        if !self.has_facts {
+            read_facts(context, &mut self.facts);
+            self.has_facts = true;
+        }
+        &self.facts
+    }
+
+    pub(super) fn forget_facts(&mut self) {
+        self.has_facts = false;
+    }
+
+    /// Notes a command that was answered while it was parsed.
+    #[inline]
+    pub(super) fn note_answered(&mut self, command: &'static Command) {
+        (self.last_command, self.has_answered) = (Some(command), true);
+    }
+
+    /// Whether it has started or answered a command.
+    pub(super) fn is_used(&self) -> bool {
+        self.now.is_some()
+    }
+
+    pub(super) fn end(&mut self) {
+        (self.now, self.view, self.has_facts) = (None, None, false);
+    }
+
+    /// Call it before a command takes a view of its own: a later read must not see an older state.
+    pub(super) fn drop_view(&mut self) {
+        self.view = None;
+    }
+}
+
+#[inline(never)]
+fn read_facts(context: &RedisContext, facts: &mut NodeFacts) {
+    let (raft, registry) = (&context.replica().raft, context.registry());
+    facts.settings = raft.redis_settings();
+    // After the settings, so that the version is at least the one that has them.
+    facts.admission.update(&context.port);
+    facts.is_upgrade_held = context.replica().hold.0;
+    facts.checks_slots = raft.slot_guard().is_active();
+    facts.slots = raft
+        .slot_guard()
+        .served()
+        .map(|served| OwnSlots::new(raft, served));
+    facts.pause = match registry.pause_left(true) {
+        None => Pause::Off,
+        Some(_) if registry.pause_left(false).is_none() => Pause::Writes,
+        Some(_) => Pause::All,
+    };
+    facts.is_observed = is_observed(context);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+    use kelp_storage::{Database, DatabaseOptions, MemFs, Seams};
+
+    use super::*;
+
+    #[test]
+    fn a_shared_view_serves_no_command_that_was_incomplete_when_it_was_requested() {
+        let clock = Arc::new(ManualClock::new());
+        let seams = Seams {
+            vfs: Arc::new(MemFs::new()),
+            executor: Arc::new(SteppedExecutor::new(clock.clone())),
+            rng: Arc::new(SeededRng::new(1)),
+            clock,
+        };
+        let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams);
+        let view = StateView::new(database.unwrap().unlogged_keyspace("state").unwrap().view());
+        let mut pass = Pass::default();
+        pass.begin_command(30, 100);
+        pass.share_view(view, pass.arrived());
+        pass.begin_command(40, 500);
+        assert!(pass.view().is_some());
+        pass.begin_command(31, 460);
+        assert!(pass.view().is_none());
+        pass.begin_command(10, 429);
+        assert!(pass.view().is_none());
+    }
+}

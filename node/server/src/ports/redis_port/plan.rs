@@ -1,0 +1,344 @@
+//! Decides what is done with a command, from its row, its arguments and the [`Facts`].
+//!
+//! Every command that has passed the check of rights gets its plan here. Nothing is changed, and
+//! the arguments of a usual command are not copied.
+
+pub(super) mod facts;
+pub(super) mod opcodes;
+mod refusals;
+#[cfg(test)]
+mod tests;
+
+use kelp_raft::OperationRef;
+use kelp_raft::shard::{Coverage, Served, Target};
+use kelp_redis::arguments::is;
+use kelp_redis::command::{Command, Property};
+use kelp_redis::route::{
+    AllNodesCommand, ClientCommand, ClusterCommand, ConnectionCommand, DirectCommand, NodeCommand,
+    Opcode, Route, ServerCommand, TransactionCommand,
+};
+use kelp_redis::shard::{Violation, has_only_one_key};
+use kelp_redis::subscribers::Topic;
+use kelp_redis::table::Flag;
+use kelp_redis::{Class, Settings};
+use kelp_wire::RespArguments;
+
+use super::answer::Answer;
+use super::arguments::Arguments;
+use super::listener::ServerKind;
+use super::order::Turn;
+use crate::ports::failure::{Failure, Result};
+use crate::ports::shard::{Locality, OwnSlots, is_shared};
+
+use facts::{Facts, Pause};
+
+#[derive(Debug)]
+pub(super) struct Plan<'a> {
+    pub(super) place: Place<'a>,
+    /// Always `Here` on the cluster-mode port, which does not relay.
+    pub(super) locality: Locality,
+}
+
+/// Where a command runs. Each has its module in `run`.
+#[derive(Debug)]
+pub(super) enum Place<'a> {
+    /// It needs no state but that of its connection.
+    Immediate,
+    View(Reading),
+    Log(Form<'a>),
+    /// On a view, and through the log if it writes there.
+    Script,
+    Blocking,
+    /// Through the log, in steps if its result is large.
+    Staged,
+    /// Through the log, in chunks if need be.
+    Delete(Deletion),
+    /// In a task, outside the lane.
+    Task(Work),
+    Shard(Target),
+    /// Each of several shards executes a part.
+    Spread,
+    /// It waits for EXEC.
+    Queued,
+    Transaction(TransactionCommand),
+    Publish(Topic, Turn),
+    Node(NodeCommand, Turn),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reading {
+    Get,
+    Handler,
+    Size,
+    Keys,
+    Scan,
+}
+
+/// What a write becomes in the log.
+#[derive(Debug)]
+pub(super) enum Form<'a> {
+    Operation(Answer, OperationRef<'a>),
+    /// The batches of MSET.
+    Puts,
+    Request,
+    /// A request whose elements are put back if its reply is not delivered.
+    Pop,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Deletion {
+    Keys,
+    Database,
+    AllDatabases,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Work {
+    Trial,
+    Proposal,
+    Frequency,
+    /// These three are for the cluster-mode port.
+    Libraries,
+    OwnSize,
+    OwnKeys,
+}
+
+/// Why a command has no plan, or none yet.
+#[derive(Debug)]
+pub(super) enum Obstacle {
+    Refused(Failure),
+    /// It breaks the slot rule, which may only be under a check.
+    CrossSlot(Violation),
+    /// On the cluster-mode port, its target is in another shard or waits for a split.
+    NotServed(Served, Target),
+    /// By CLIENT PAUSE.
+    Paused,
+}
+
+/// The last obstacle that a command has waited out. Neither that nor an earlier one stops it again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Passed {
+    Nothing,
+    SlotRule,
+    Split,
+    Pause,
+}
+
+/// The arity was checked. Of several errors, a client gets that of the first check here.
+#[inline]
+pub(super) fn plan<'a>(
+    command: &'static Command,
+    arguments: &Arguments<'a>,
+    facts: &Facts<'_>,
+) -> Result<Plan<'a>, Obstacle> {
+    if facts.node.checks_slots && facts.passed < Passed::SlotRule {
+        refusals::check_slot_rule(command, arguments, facts).map_err(Obstacle::CrossSlot)?;
+    }
+    let locality = match facts.node.slots {
+        None => Locality::Here,
+        Some(slots) => locate(command, arguments, slots, facts)?,
+    };
+    refusals::check_subscriber(command, facts)?;
+    let place = match (command.route, locality) {
+        (route, _) if facts.transaction.is_open() && is_queued(route) => Place::Queued,
+        // WATCH notes its keys before it is relayed.
+        (_, Locality::Here | Locality::MayMove) | (Route::Node(NodeCommand::Transaction(_)), _) => {
+            own_place(command, arguments, locality, facts)?
+        }
+        (_, Locality::Elsewhere(target)) => Place::Shard(target),
+        (_, Locality::Spread) => Place::Spread,
+    };
+    let plan = Plan { place, locality };
+    // Refusals precede the queue, so that they fail an open transaction.
+    refusals::check(command, arguments, &plan, facts)?;
+    // The pause comes last: a command that is refused anyway does not wait for it.
+    if facts.node.pause != Pause::Off && is_paused(command, facts) {
+        return Err(Obstacle::Paused);
+    }
+    Ok(plan)
+}
+
+impl Plan<'_> {
+    /// Whether the state of this shard, such as a full disk, concerns the command.
+    #[inline]
+    pub(super) fn is_for_own_shard(&self) -> bool {
+        matches!(self.locality, Locality::Here | Locality::MayMove)
+    }
+}
+
+impl From<Failure> for Obstacle {
+    fn from(failure: Failure) -> Self {
+        Self::Refused(failure)
+    }
+}
+
+#[inline(never)]
+fn locate(
+    command: &'static Command,
+    arguments: &Arguments<'_>,
+    slots: OwnSlots,
+    facts: &Facts<'_>,
+) -> Result<Locality, Obstacle> {
+    let database = facts.transaction.selected().unwrap_or(facts.database);
+    // Any node serves a shard channel.
+    let key = (has_only_one_key(command) && !command.has(Flag::PubSub)).then(|| arguments.first());
+    if key.is_none() {
+        refusals::check_among_shards(command, arguments.words(), facts)?;
+    }
+    let checked = match (key, facts.is_cluster()) {
+        (Some(key), false) => return Ok(Locality::of_key(slots, database, key)),
+        (None, false) => {
+            return Ok(Locality::of_command(
+                slots,
+                database,
+                command,
+                arguments.words(),
+            ));
+        }
+        (Some(key), true) => slots.served.check_key(database, key),
+        (None, true) if is_shared(command, arguments.words()) => Ok(()),
+        (None, true) => {
+            slots
+                .served
+                .check_command(database, command, arguments.words(), Coverage::OwnShard)
+        }
+    };
+    match checked {
+        // KELP.RANGE merges the shards on both ports.
+        Err(Target::AllSlots) if command.route == Route::Node(NodeCommand::Range) => {
+            Ok(Locality::Here)
+        }
+        Err(target) if facts.passed < Passed::Split => {
+            Err(Obstacle::NotServed(slots.served, target))
+        }
+        _ => Ok(Locality::Here),
+    }
+}
+
+/// The place of a command that this shard executes.
+#[inline]
+fn own_place<'a>(
+    command: &'static Command,
+    arguments: &Arguments<'a>,
+    locality: Locality,
+    facts: &Facts<'_>,
+) -> Result<Place<'a>> {
+    if facts.node.slots.is_some()
+        && let Some(work) = work_among_shards(command, arguments, facts)
+    {
+        return Ok(Place::Task(work));
+    }
+    Ok(match command.route {
+        // In chunks, it could not follow its slot.
+        Route::Opcode(Opcode::Delete | Opcode::Unlink) if locality == Locality::MayMove => {
+            Place::Log(Form::Request)
+        }
+        Route::Opcode(opcode) => opcodes::place_of(opcode, arguments.sent, facts)?,
+        Route::Stateless | Route::Container => Place::Immediate,
+        Route::View => Place::View(Reading::Handler),
+        Route::LogIfStoring if !has_store_option(arguments.sent) => Place::View(Reading::Handler),
+        Route::BlockingIfAsked if has_block_option(arguments.sent.from(1)) => Place::Blocking,
+        Route::BlockingIfAsked if !command.has(Flag::Write) => Place::View(Reading::Handler),
+        Route::Blocking(_) | Route::Node(NodeCommand::Changes) => Place::Blocking,
+        Route::Pop(_) => Place::Log(Form::Pop),
+        Route::Log | Route::LogIfStoring | Route::BlockingIfAsked => Place::Log(Form::Request),
+        Route::ViewThenLog => Place::Script,
+        Route::Staged => Place::Staged,
+        Route::Direct(direct) => direct_place(direct, facts),
+        // MULTI does not wait for earlier commands, so a transaction can be pipelined.
+        Route::Node(NodeCommand::Transaction(control)) => Place::Transaction(control),
+        Route::Node(node) => Place::Node(node, turn_of(node)),
+    })
+}
+
+#[inline(never)]
+fn work_among_shards(
+    command: &'static Command,
+    arguments: &Arguments<'_>,
+    facts: &Facts<'_>,
+) -> Option<Work> {
+    let has_task =
+        facts.is_cluster() && command.route == Route::Direct(DirectCommand::ChangeLibraries);
+    if has_only_one_key(command) || has_task {
+        None
+    } else if command.name == "randomkey" {
+        // Only a trial hides foreign keys from a handler.
+        Some(Work::Trial)
+    } else {
+        is_shared(command, arguments.words()).then_some(Work::Proposal)
+    }
+}
+
+fn direct_place(direct: DirectCommand, facts: &Facts<'_>) -> Place<'static> {
+    let notifies = |own: Settings| own.notifies(Class::Keyspace) || own.notifies(Class::Keyevent);
+    match direct {
+        DirectCommand::ChangeLibraries if facts.is_cluster() => Place::Task(Work::Libraries),
+        DirectCommand::ChangeLibraries => Place::Task(Work::Proposal),
+        DirectCommand::DatabaseSize if facts.is_cluster() => Place::Task(Work::OwnSize),
+        DirectCommand::DatabaseSize => Place::View(Reading::Size),
+        DirectCommand::Keys if facts.is_cluster() => Place::Task(Work::OwnKeys),
+        DirectCommand::Keys => Place::View(Reading::Keys),
+        DirectCommand::ObjectFrequency => Place::Task(Work::Frequency),
+        DirectCommand::Once => Place::Log(Form::Request),
+        // The commands in flight carry their database, so SELECT need not wait for them.
+        DirectCommand::Ping | DirectCommand::Select => Place::Immediate,
+        // The notifications of later writes must not overtake the message.
+        DirectCommand::Publish(topic) if facts.node.settings.is_some_and(notifies) => {
+            Place::Publish(topic, Turn::Between)
+        }
+        // A subscriber that reads after the message sees the publisher's earlier writes.
+        DirectCommand::Publish(topic) => Place::Publish(topic, Turn::AfterEarlier),
+        DirectCommand::Scan => Place::View(Reading::Scan),
+    }
+}
+
+fn turn_of(node: NodeCommand) -> Turn {
+    use ClientCommand::{GetName, Id, SetInfo, SetName};
+    match node {
+        NodeCommand::Client(GetName | Id | SetInfo | SetName)
+        | NodeCommand::Cluster(ClusterCommand::KeySlot | ClusterCommand::NoEffect)
+        | NodeCommand::Connection(ConnectionCommand::WhoAmI)
+        | NodeCommand::Server(
+            ServerCommand::LastSave | ServerCommand::Role | ServerCommand::Wait,
+        ) => Turn::AfterEarlier,
+        // So a pipeline of these needs few log entries. Messages still follow the reply.
+        NodeCommand::Subscribe(_) => Turn::Between,
+        // It may change the connection or report on it.
+        _ => Turn::Alone,
+    }
+}
+
+fn is_paused(command: &Command, facts: &Facts<'_>) -> bool {
+    let is_write = counts_as_write(command) || (command.is_exec() && facts.transaction.may_write());
+    (is_write || facts.node.pause == Pause::All)
+        && command.route != Route::Node(NodeCommand::AllNodes(AllNodesCommand::ClientUnpause))
+        && facts.kind != ServerKind::Sentinel
+        && facts.passed < Passed::Pause
+}
+
+pub(super) fn counts_as_write(command: &Command) -> bool {
+    command.may_write() || command.is(Property::WritesInRedis)
+}
+
+/// Whether an open transaction queues the command.
+fn is_queued(route: Route) -> bool {
+    match route {
+        Route::Node(NodeCommand::Transaction(control)) => control == TransactionCommand::Unwatch,
+        Route::Node(NodeCommand::Connection(
+            ConnectionCommand::Quit | ConnectionCommand::Reset,
+        )) => false,
+        _ => true,
+    }
+}
+
+/// A key or a pattern may look like the option too. That only costs a log entry.
+fn has_store_option(arguments: RespArguments<'_>) -> bool {
+    arguments
+        .from(1)
+        .any(|word| word.get(..5).is_some_and(|start| is(start, "store")))
+}
+
+/// A key may look like the option too. Without the option, the handler does not ask to wait.
+pub(super) fn has_block_option(mut words: impl Iterator<Item = impl AsRef<[u8]>>) -> bool {
+    words.any(|word| is(word.as_ref(), "block"))
+}

@@ -1,0 +1,53 @@
+//! All that a plan depends on besides its command.
+
+use kelp_redis::Settings;
+use kelp_redis::acl::Rights;
+
+use super::Passed;
+use crate::ports::admission::Admission;
+use crate::ports::redis_port::listener::ServerKind;
+use crate::ports::redis_port::state::Transaction;
+use crate::ports::shard::OwnSlots;
+
+pub(crate) struct Facts<'a> {
+    pub(crate) node: &'a NodeFacts,
+    pub(crate) kind: ServerKind,
+    pub(crate) database: u8,
+    pub(crate) transaction: &'a Transaction,
+    /// Whether the connection is a subscriber in RESP2.
+    pub(crate) only_receives: bool,
+    pub(crate) rights: Option<&'a Rights>,
+    pub(crate) passed: Passed,
+}
+
+/// The state of the node, which is read once for the commands of a pass.
+#[derive(Default)]
+pub(crate) struct NodeFacts {
+    pub(crate) admission: Admission,
+    /// Whether the feature version waits for `kelp upgrade finish`.
+    pub(crate) is_upgrade_held: bool,
+    /// `None` while the feature version has no Redis requests.
+    pub(crate) settings: Option<Settings>,
+    /// Whether the slot rule is enforced or under a check.
+    pub(crate) checks_slots: bool,
+    /// `None` if there is no other shard.
+    pub(crate) slots: Option<OwnSlots>,
+    pub(crate) pause: Pause,
+    /// Whether MONITOR or SLOWLOG wants whole commands.
+    pub(crate) is_observed: bool,
+}
+
+/// What CLIENT PAUSE delays.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Pause {
+    #[default]
+    Off,
+    Writes,
+    All,
+}
+
+impl Facts<'_> {
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.kind == ServerKind::Cluster
+    }
+}

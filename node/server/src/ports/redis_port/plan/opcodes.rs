@@ -1,0 +1,208 @@
+//! The string and key commands that have opcodes of their own, which every feature version knows.
+//!
+//! `kelp_redis::opcode` reads their arguments. This module makes the log operations of them.
+
+use kelp_raft::access::check_operation;
+use kelp_raft::{
+    COMMAND_BYTES_MAX, ConditionRef, Expiry, KEY_BYTES_MAX, OperationRef, StampMillis,
+    VALUE_BYTES_MAX, value_bytes_max,
+};
+use kelp_redis::Settings;
+use kelp_redis::acl::Action;
+use kelp_redis::opcode::{KeyOpcode, KeyWrite, Ttl};
+use kelp_redis::route::Opcode;
+use kelp_wire::RespArguments;
+
+use super::facts::Facts;
+use super::{Deletion, Form, Place, Reading};
+use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::answer::{Answer, value_too_large};
+
+/// The place of a command with an opcode. It needs a Redis request for its options, its errors,
+/// notifications and eviction, or because its user lacks the right of the opcode, which is all that
+/// apply would see.
+#[inline]
+pub(super) fn place_of<'a>(
+    opcode: Opcode,
+    arguments: RespArguments<'a>,
+    facts: &Facts<'_>,
+) -> Result<Place<'a>> {
+    const REQUEST: Place<'_> = Place::Log(Form::Request);
+    let settings = &facts.node.settings;
+    let allows = |action| facts.rights.is_some_and(|rights| rights.allow(action));
+    let may_log = |operation: &OperationRef<'_>| {
+        facts
+            .rights
+            .is_some_and(|rights| check_operation(rights, operation).is_ok())
+    };
+    let checked = |answer, operation| match size_failure(&operation, facts.node.admission.features)
+    {
+        None => Ok(Place::Log(Form::Operation(answer, operation))),
+        Some(failure) => Err(failure),
+    };
+    Ok(match opcode {
+        Opcode::Get => Place::View(Reading::Get),
+        // No such key exists, which is an error only for the opcode.
+        Opcode::Delete | Opcode::Unlink
+            if settings.is_some() && !arguments.from(1).all(is_valid_key) =>
+        {
+            REQUEST
+        }
+        Opcode::Unlink if !allows(Action::Delete) => REQUEST,
+        Opcode::Delete | Opcode::Unlink => {
+            match arguments.get(1).filter(|_| arguments.len() == 2) {
+                Some(key) => {
+                    return checked(Answer::Deleted { keys: 1 }, OperationRef::Delete { key });
+                }
+                None => Place::Delete(Deletion::Keys),
+            }
+        }
+        Opcode::MultiSet | Opcode::Key(_)
+            if settings.is_some_and(|settings| settings != Settings::default()) =>
+        {
+            REQUEST
+        }
+        // A Redis request waits for the first raise of a new cluster.
+        Opcode::MultiSet | Opcode::Key(_)
+            if settings.is_none() && needs_large_sizes(arguments.from(1)) =>
+        {
+            REQUEST
+        }
+        Opcode::MultiSet if arguments.len().is_multiple_of(2) || !allows(Action::Set) => REQUEST,
+        Opcode::MultiSet => Place::Log(Form::Puts),
+        // These use their opcodes only while the feature version has no Redis requests.
+        Opcode::FlushDatabase
+        | Opcode::FlushAll
+        | Opcode::Key(KeyOpcode::Expire(_) | KeyOpcode::Persist)
+            if settings.is_some() =>
+        {
+            REQUEST
+        }
+        Opcode::FlushDatabase => Place::Delete(Deletion::Database),
+        Opcode::FlushAll => Place::Delete(Deletion::AllDatabases),
+        Opcode::Key(opcode) => match single_operation(opcode, arguments) {
+            Some((answer, operation)) if may_log(&operation) => return checked(answer, operation),
+            _ => REQUEST,
+        },
+    })
+}
+
+#[inline]
+fn single_operation(
+    opcode: KeyOpcode,
+    arguments: RespArguments<'_>,
+) -> Option<(Answer, OperationRef<'_>)> {
+    let key = arguments.get(1)?;
+    Some(match opcode.parse(arguments)? {
+        KeyWrite::Put {
+            value,
+            ttl,
+            must_exist,
+        } => {
+            let expiry = expiry_of(ttl);
+            let condition = match must_exist {
+                None => return Some((Answer::Ok, OperationRef::Put { key, value, expiry })),
+                Some(true) => ConditionRef::Exists,
+                Some(false) => ConditionRef::Absent,
+            };
+            let answer = if opcode == KeyOpcode::SetIfAbsent {
+                Answer::OneOrZero
+            } else {
+                Answer::OkOrNull
+            };
+            (
+                answer,
+                OperationRef::CompareAndSwap {
+                    key,
+                    condition,
+                    value: Some(value),
+                    expiry,
+                },
+            )
+        }
+        KeyWrite::Append(value) => (Answer::Number, OperationRef::Append { key, value }),
+        KeyWrite::Add(delta) => {
+            let expiry = Expiry::Never;
+            (
+                Answer::Number,
+                OperationRef::Increment { key, delta, expiry },
+            )
+        }
+        KeyWrite::Expire(ttl) => {
+            let expiry = expiry_of(ttl);
+            (Answer::OneOrZero, OperationRef::Expire { key, expiry })
+        }
+        KeyWrite::Delete => (Answer::Deleted { keys: 1 }, OperationRef::Delete { key }),
+    })
+}
+
+fn expiry_of(ttl: Ttl) -> Expiry {
+    match ttl {
+        Ttl::Never => Expiry::Never,
+        Ttl::Keep => Expiry::Keep,
+        Ttl::AfterMillis(millis) => Expiry::After(millis),
+        Ttl::AtUnixMillis(millis) => Expiry::At(StampMillis::new(millis)),
+    }
+}
+
+/// The error for a key or value of an invalid size.
+pub(crate) fn size_failure(operation: &OperationRef<'_>, features: u32) -> Option<Failure> {
+    let (key, value_bytes) = match operation {
+        OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
+            (key, value.len())
+        }
+        OperationRef::CompareAndSwap { key, value, .. } => (key, value.map_or(0, <[u8]>::len)),
+        OperationRef::Delete { key }
+        | OperationRef::Increment { key, .. }
+        | OperationRef::Expire { key, .. } => (key, 0),
+        _ => return None,
+    };
+    if !is_valid_key(key) {
+        return Some(Failure::new(format!(
+            "ERR a key has 1 to {KEY_BYTES_MAX} bytes"
+        )));
+    }
+    (value_bytes > VALUE_BYTES_MAX && value_bytes > value_bytes_max(features))
+        .then(|| value_too_large(features))
+}
+
+fn is_valid_key(key: &[u8]) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len())
+}
+
+/// Whether a write with these arguments is over the limits below feature version 12.
+pub(crate) fn needs_large_sizes<'a>(mut arguments: impl Iterator<Item = &'a [u8]>) -> bool {
+    let mut sum = 0;
+    arguments.any(|argument| {
+        sum += argument.len();
+        argument.len() > VALUE_BYTES_MAX || sum > COMMAND_BYTES_MAX
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+
+    fn writes_over_the_limits_are_refused_before_proposal() {
+        let key = vec![b'k'; KEY_BYTES_MAX + 1];
+        let value = vec![b'v'; VALUE_BYTES_MAX + 1];
+        let put = |key, value| {
+            size_failure(
+                &OperationRef::put(key, value),
+                kelp_raft::SIZES_FEATURES - 1,
+            )
+        };
+        assert_eq!(
+            size_failure(&OperationRef::put(b"k", &value), kelp_raft::SIZES_FEATURES),
+            None
+        );
+        assert_eq!(put(&key[1..], &value[1..]), None);
+        assert!(put(&key, b"").is_some());
+        assert!(put(b"", b"").is_some());
+        assert!(
+            put(b"k", &value).is_some_and(|text| text.to_string().contains("maximum allowed size"))
+        );
+    }
+}

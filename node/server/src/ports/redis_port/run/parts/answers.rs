@@ -1,0 +1,301 @@
+//! Turns the results of commands into replies, and decides what a failure does to its connection.
+//!
+//! With `resp_outage = "reconnect"`, "not executed" becomes `LOADING`, and "unknown" closes the
+//! connection after the earlier replies. The commands behind the failed one are refused.
+
+use bytes::BytesMut;
+use kelp_redis::Reply;
+use kelp_redis::command::{Command, Group};
+use kelp_wire::{RespEncoder, RespLimits, Status};
+
+use super::Parts;
+use crate::observe::CommandResult;
+use crate::ports::connections::SMALL_REPLY_BYTES;
+use crate::ports::connections::disk_read::Shortage;
+use crate::ports::failure::{Effect, Failure, Result};
+use crate::ports::redis_port::answer::{Answer, put_outcome, write_failure};
+use crate::ports::redis_port::execute::Executed;
+use crate::ports::redis_port::long_trial::shortage_failure;
+use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::run::relay::Relay;
+use crate::ports::redis_port::run::transaction::WATCH;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// A reply up to this size is refused only beyond the hard limit: enough for the largest string.
+const USUAL_REPLY_BYTES: usize = RespLimits::LARGE.bulk_bytes_max;
+
+/// A reply up to this size is always kept. All commands in flight then have at most 4 MiB.
+const SHORT_REPLY_BYTES: usize = 1 << 10;
+
+const BEHIND: &str = "LOADING an earlier command of this pipeline has failed; not executed";
+
+impl Parts {
+    pub(crate) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
+        match (write_failure(answer, outcome, &self.context.port), outcome) {
+            (Some(failure), WriteOutcome::NotExecuted(_)) => self.refuse(mark, failure),
+            (Some(failure), _) => self.fail(mark, failure),
+            (None, _) => self.append(mark, CommandResult::Success, |out| {
+                put_outcome(&mut RespEncoder::new(out, mark.version), answer, outcome);
+            }),
+        }
+    }
+
+    /// Replies to a command that was executed.
+    pub(crate) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
+        match result {
+            Ok(reply @ Reply::Error(_)) => self.answer_copy(mark, &reply.encode(mark.version)),
+            Ok(reply) => self.append(mark, CommandResult::Success, |out| {
+                reply.encode_into(mark.version, out);
+            }),
+            Err(failure) => self.fail(mark, failure),
+        }
+    }
+
+    /// Like `answer`, with a short reply that is already encoded.
+    pub(crate) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
+        if reply.starts_with(b"-")
+            && let Some(failure) = failure_in(mark, reply)
+        {
+            return self.fail(mark, failure);
+        }
+        self.append(mark, CommandResult::Success, |out| {
+            out.extend_from_slice(reply);
+        });
+    }
+
+    /// Like `answer_encoded`, for work that can fail.
+    pub(crate) fn answer_work(&mut self, mark: Mark, result: Result<BytesMut>) {
+        match result {
+            Ok(reply) => self.answer_encoded(mark, reply),
+            Err(failure) => self.fail(mark, failure),
+        }
+    }
+
+    /// Like `answer_copy`, for a reply that may be long.
+    pub(crate) fn answer_encoded(&mut self, mark: Mark, reply: BytesMut) {
+        let unsent = self.replies.memory.output.len() + self.replies.slots.bytes() + reply.len();
+        if reply.len() > SHORT_REPLY_BYTES
+            && unsent > SMALL_REPLY_BYTES
+            && self.replies.memory.is_overflowing()
+        {
+            self.replies.memory.note_refusal();
+            let text = "the command was executed, but this node has no memory for its reply";
+            return self.fail(mark, Failure::executed(text));
+        }
+        self.answer_reserved(mark, reply);
+    }
+
+    /// Like `answer_copy`, for a reply whose memory was reserved.
+    pub(crate) fn answer_reserved(&mut self, mark: Mark, reply: BytesMut) {
+        if reply.starts_with(b"-") {
+            return self.answer_copy(mark, &reply);
+        }
+        self.replies
+            .slots
+            .answer_with(mark.slot, &mut self.replies.memory.output, reply);
+        self.finished(&mark, CommandResult::Success);
+    }
+
+    /// Like `answer_encoded`, for a command that has changed nothing and can still be refused.
+    pub(crate) fn answer_read(&mut self, mark: Mark, reply: BytesMut) {
+        let is_short = reply.len() <= USUAL_REPLY_BYTES || self.replies.memory.has_budget();
+        if is_short && reply.len() <= self.replies.memory.reply_bytes_free() {
+            self.answer_reserved(mark, reply);
+        } else {
+            self.replies.memory.note_refusal();
+            self.refuse(mark, shortage_failure(Shortage::Busy));
+        }
+    }
+
+    /// Replies with the result of work outside the lane.
+    pub(crate) fn executed(&mut self, mark: Mark, result: Result<Executed>) {
+        match result {
+            Ok(Executed {
+                reply,
+                position: Some((_, revision)),
+                ..
+            }) => {
+                self.connection.recipient.tracking.note_own_write(revision);
+                self.answer_encoded(mark, reply.into());
+            }
+            Ok(Executed { reply, .. }) => self.answer_read(mark, reply.into()),
+            Err(error) => self.answer(mark, Err(error)),
+        }
+    }
+
+    /// Replies to a command that was not executed.
+    pub(crate) fn refuse(&mut self, mark: Mark, failure: Failure) {
+        self.report(mark, failure, CommandResult::Refusal);
+    }
+
+    /// Replies to a command that has started.
+    pub(crate) fn fail(&mut self, mark: Mark, failure: Failure) {
+        self.report(mark, failure, CommandResult::Failure);
+    }
+
+    /// Refuses a command, and with it an open transaction.
+    pub(crate) fn reject(&mut self, mark: Mark, mut error: Failure) {
+        self.connection.transaction.note_refusal();
+        if mark.command.is_some_and(Command::is_exec) {
+            self.connection.transaction.clear();
+            error = error.discarding();
+        } else if mark.command.is_some_and(|command| command.route == WATCH)
+            && self.connection.login.gate.user().is_some()
+        {
+            self.connection.fail_watch();
+        }
+        self.refuse(mark, error);
+    }
+
+    pub(crate) fn closing_message(&mut self, failure: Failure) {
+        self.replies.closing_message(&self.context, failure);
+    }
+
+    /// Closes once the earlier replies are sent.
+    pub(crate) fn close_unanswered(&mut self, mark: Mark) {
+        self.connection.client.quit();
+        self.answer_copy(mark, &[]);
+    }
+
+    /// Takes no more commands, and closes without the replies from `slot` on.
+    pub(crate) fn close_at(&mut self, slot: u64) {
+        self.connection.client.quit();
+        self.replies.slots.close_at(slot);
+    }
+
+    /// Counts a failure if the node has closed the connection on a waiting command because it cannot
+    /// serve. Such a command gets no error that could be counted.
+    pub(crate) fn count_closed_in_outage(&self) {
+        if !self.connection.client.is_killed() || self.replies.slots.len() == 0 {
+            return;
+        }
+        if self.context.is_isolated() {
+            self.context.metrics.failed(Status::NoLeader);
+        } else if !self.context.outage.can_serve() {
+            self.context.metrics.failed(Status::Unavailable);
+        }
+    }
+
+    /// Lets commands run again if the input that has just begun is no part of the failed pipeline.
+    pub(crate) fn end_failed_pipeline(&mut self) {
+        if self.replies.pipeline.has_failed()
+            && self.replies.slots.len() == 0
+            && self.replies.memory.output.is_empty()
+            && self
+                .replies
+                .pipeline
+                .end(self.context.port.clock.monotonic())
+        {
+            self.lane.mailbox().resume();
+        }
+    }
+
+    /// The failure of a command behind one that has failed. A client that does not pause is closed.
+    pub(crate) fn behind_failure(&mut self) -> Failure {
+        let now = self.now();
+        if self.replies.pipeline.note_refusal(now) && !self.lane.replica().leadership.is_lost() {
+            self.connection.client.quit();
+        }
+        Failure::of(BEHIND).caused_by(Status::Unavailable)
+    }
+
+    pub(crate) fn refuse_behind_failure(&mut self, mut mark: Mark) {
+        let failure = self.behind_failure();
+        mark.is_major = false;
+        self.reject(mark, failure);
+    }
+
+    /// Every failure of a command ends here.
+    #[cold]
+    fn report(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
+        if let Some(popped) = self.replies.slots.undelivered_mut().remove(mark.slot) {
+            popped.put_back(&self.context);
+        }
+        match (failure.effect, self.context.outage.reconnects()) {
+            (Effect::Moved(target), _) => {
+                self.hand_to(move |relay: &mut Relay, parts| relay.redirect(parts, mark, target));
+            }
+            (Effect::Unknown | Effect::Executed, false) if mark.is_relayed => {
+                // A later write could pass it through another node of that shard.
+                self.connection.client.quit();
+                self.append_error(mark, failure, result);
+            }
+            (Effect::Final, _) | (_, false) => self.append_error(mark, failure, result),
+            (effect, true) => {
+                // First, so that only the writes that were sent can overtake it.
+                self.stop_pipeline(mark);
+                if effect == Effect::NotExecuted && !self.may_be_overtaken(mark) {
+                    return self.append_error(mark, failure.into_loading(), CommandResult::Refusal);
+                }
+                // Its slot stays open, or the client would take a later reply for this one.
+                self.close_at(mark.slot);
+                self.context.metrics.count_cause(failure.cause());
+                self.finished(&mark, CommandResult::Failure);
+            }
+        }
+    }
+
+    /// Times out all commands in flight, so that those that were not sent never are.
+    fn stop_pipeline(&mut self, mark: Mark) {
+        let now = self.now();
+        let is_first = !self.replies.pipeline.has_failed();
+        self.replies
+            .pipeline
+            .fail(mark.slot, now, |slot| self.replies.slots.is_last(slot));
+        if is_first {
+            self.lane.mailbox().failed();
+            self.lane.give_up(now);
+            self.lane.expire(now);
+        }
+    }
+
+    /// Whether a later write was executed, or may be. A write does not wait for the reply to a read,
+    /// but the proposer refuses it with an earlier write.
+    fn may_be_overtaken(&self, mark: Mark) -> bool {
+        self.replies.pipeline.has_executed_after(mark.slot)
+            || (matches!(mark.wait, Wait::Read | Wait::SecondRead)
+                && self
+                    .lane
+                    .submitted()
+                    .any(|(_, write)| write.slot > mark.slot))
+    }
+
+    fn append_error(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
+        self.context.metrics.count_cause(failure.cause());
+        self.context.statistics.count_error(&failure);
+        self.append(mark, result, |out| {
+            Reply::from(failure).encode_into(mark.version, out);
+        });
+    }
+
+    /// Replies with what `encode` appends.
+    #[inline]
+    fn append(&mut self, mark: Mark, result: CommandResult, encode: impl FnOnce(&mut BytesMut)) {
+        self.replies
+            .slots
+            .answer(mark.slot, &mut self.replies.memory.output, encode);
+        self.finished(&mark, result);
+    }
+
+    fn finished(&mut self, mark: &Mark, result: CommandResult) {
+        // A read is executed within the pass, and may be slow.
+        let now = if mark.wait == Wait::Read {
+            self.context.port.clock.monotonic()
+        } else {
+            self.now()
+        };
+        self.replies.finished(&self.connection, mark, result, now);
+    }
+}
+
+#[cold]
+fn failure_in(mark: Mark, reply: &[u8]) -> Option<Failure> {
+    if mark
+        .command
+        .is_some_and(|command| command.group == Group::Scripting)
+    {
+        Failure::of_script_reply(reply)
+    } else {
+        Failure::of_reply(reply)
+    }
+}

@@ -1,0 +1,190 @@
+//! A connection's pops: their outcomes, the delivery of their replies, and what is left at its end.
+//!
+//! The end of the input does not show that a client has left: `nc` closes its sending side and still
+//! reads. Such a client counts as gone once its pop is late, or a write to it has failed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use kelp_raft::{ReplyStatus, is_digest};
+use kelp_seams::{ColdCollect, Monotonic};
+
+use super::parts::Parts;
+use crate::ports::failure::Result;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::answer::Answer;
+use crate::ports::redis_port::execute::{Call, Executed};
+use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};
+use crate::ports::redis_port::proposal::Purpose;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// How long a pop may take for a client that has closed its side: longer than an election.
+const HALF_CLOSED_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The time for a closed socket to answer a write with a reset: a round trip within a continent.
+const PROBE_TIME: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(crate) struct Pops {
+    /// The pops in the lane, by their slots.
+    waiting: BTreeMap<u64, Arc<Call>>,
+    /// The time of the first write after the client closed its side.
+    probed: Option<Monotonic>,
+}
+
+impl Pops {
+    pub(crate) fn insert(&mut self, slot: u64, call: Arc<Call>) {
+        self.waiting.insert(slot, call);
+    }
+
+    pub(crate) fn remove(&mut self, slot: u64) -> Option<Arc<Call>> {
+        self.waiting.remove(&slot)
+    }
+
+    /// Takes the outcome of a pop in the lane.
+    pub(crate) fn popped(&mut self, parts: &mut Parts, mark: Mark, outcome: WriteOutcome) {
+        let call = self.waiting.remove(&mark.slot);
+        let call = call.expect("a pop waits until its only outcome");
+        match &outcome {
+            WriteOutcome::Done { reply, .. }
+                if reply.status == ReplyStatus::Ok && !is_digest(reply) =>
+            {
+                return deliver(parts, mark, &call, reply.value.clone());
+            }
+            WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
+            WriteOutcome::Done { .. } if parts.replies.slots.is_last(mark.slot) => {
+                return pop_alone(parts, mark, call);
+            }
+            _ => return parts.written(mark, Answer::Number, &outcome),
+        }
+        let (context, client) = (
+            Arc::clone(&parts.context),
+            Arc::clone(&parts.connection.client),
+        );
+        let work = async move {
+            let executed = context.executed(outcome, Purpose::Pop(&client)).await;
+            guarded(context, call, executed)
+        };
+        parts.spawn(work.boxed(), move |parts, result| {
+            finish_pop(parts, mark, result);
+        });
+    }
+
+    /// Closes a connection whose pop has waited too long for a leader, or for a client that is gone.
+    pub(crate) fn check(&self, parts: &Parts, now: Monotonic) {
+        let Some(first) = self.waiting.keys().next() else {
+            return;
+        };
+        let has_left = parts.connection.has_closed_its_side()
+            && *first == parts.replies.slots.next_reply()
+            && parts.replies.clock.since() + HALF_CLOSED_TIME_MAX <= now;
+        if has_left || parts.context.is_isolated() {
+            parts.connection.client.kill();
+        }
+    }
+
+    /// How many bytes may be written now. A closed socket accepts the first write and fails only
+    /// later ones, so a single byte goes ahead of the reply to a pop.
+    pub(crate) fn probed_bytes_max(&self, parts: &Parts) -> usize {
+        if !parts.connection.has_closed_its_side() || parts.replies.slots.undelivered().is_empty() {
+            return usize::MAX;
+        }
+        match self.probed {
+            None => 1,
+            Some(probed) if parts.context.port.clock.monotonic() < probed + PROBE_TIME => 0,
+            Some(_) => usize::MAX,
+        }
+    }
+
+    pub(crate) fn note_sent(&mut self, parts: &mut Parts, bytes: usize) {
+        parts.replies.slots.undelivered_mut().sent(bytes);
+        if parts.connection.has_closed_its_side() && self.probed.is_none() {
+            self.probed = Some(parts.context.port.clock.monotonic());
+        }
+    }
+
+    /// Drops the unsent pops of a connection that has ended, and undoes the others.
+    pub(crate) fn abandon(&mut self, parts: &mut Parts) {
+        parts.connection.client.leave();
+        if self.waiting.is_empty() && parts.replies.slots.undelivered().is_empty() {
+            return;
+        }
+        parts.lane.drop_unsent_pops();
+        let waiting = parts.lane.submitted().filter_map(|(token, mark)| {
+            let call = self.waiting.remove(&mark.slot)?;
+            Some((token, (mark.slot, call)))
+        });
+        let abandoned = Abandoned {
+            waiting: waiting.cold_collect(),
+            mailbox: Arc::clone(parts.lane.mailbox()),
+            popped: std::mem::take(parts.replies.slots.undelivered_mut()).into_popped(),
+        };
+        abandoned.put_back(&parts.context);
+    }
+}
+
+/// Whether it is a pop whose client wants the reply.
+pub(crate) fn is_pop(parts: &Parts, mark: Mark) -> bool {
+    mark.command.is_some_and(|command| command.pop().is_some())
+        && !parts.replies.slots.is_silent(mark.slot)
+}
+
+/// Replies, and keeps the elements of a pop until the reply is written.
+pub(crate) fn deliver(parts: &mut Parts, mark: Mark, call: &Arc<Call>, reply: Bytes) {
+    if is_pop(parts, mark)
+        && let Some(popped) = Popped::of(call, &reply)
+    {
+        parts
+            .replies
+            .slots
+            .undelivered_mut()
+            .insert(mark.slot, popped);
+    }
+    parts.answer_encoded(mark, reply.into());
+}
+
+/// Runs a pop outside the lane, where it can wait for a feature version or be sent again.
+pub(crate) fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+    let (context, client) = (
+        Arc::clone(&parts.context),
+        Arc::clone(&parts.connection.client),
+    );
+    let work = async move {
+        let executed = context.execute_for(&call, Purpose::Pop(&client)).await;
+        guarded(context, call, executed)
+    };
+    parts.reply_alone(mark, work, finish_pop);
+}
+
+pub(crate) fn finish_pop(parts: &mut Parts, mark: Mark, result: Result<(PutBack, Executed)>) {
+    match result {
+        Ok((mut guard, executed)) => {
+            if let Some((_, revision)) = executed.position {
+                parts.connection.recipient.tracking.note_own_write(revision);
+            }
+            guard.reply = None;
+            deliver(parts, mark, &guard.call, executed.reply);
+        }
+        Err(error) => parts.answer(mark, Err(error)),
+    }
+}
+
+/// Adds the guard that puts the elements back if the result never reaches the session.
+pub(crate) fn guarded(
+    context: Arc<RedisContext>,
+    call: Arc<Call>,
+    executed: Result<Executed>,
+) -> Result<(PutBack, Executed)> {
+    executed.map(|executed| {
+        let guard = PutBack {
+            context,
+            call,
+            reply: Some(executed.reply.clone()),
+        };
+        (guard, executed)
+    })
+}

@@ -1,0 +1,108 @@
+//! The `*STORE` commands. A small one is pipelined like any write; a large one runs alone, in steps.
+//!
+//! The size comes from a trial on the node's newest state, which lacks the writes in flight. These
+//! must be unable to make a source large. Otherwise the command first waits for them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_raft::CachedRequest;
+use kelp_redis::command::Command;
+use kelp_redis::route::Route;
+use kelp_redis::shard::has_only_one_key;
+use kelp_redis::{Overlay, Reply};
+
+use super::log::hand_to_log;
+use super::parts::Parts;
+use crate::ports::failure::Result;
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::mark::Mark;
+
+/// Commands of this size together add a small part of what one command may store.
+const IN_FLIGHT_BYTES_MAX: usize = 256 << 10;
+
+/// The work of the trials for the commands in flight: about 20 ms, and 15,000 stored elements.
+const TRIAL_WORK_MAX: u64 = 16 << 20;
+
+/// Only the last command of a pipeline can continue in steps.
+pub(crate) const GROWN: &str =
+    "a source has grown too large for one step within a pipeline; not executed";
+
+#[derive(Default)]
+pub(crate) struct Staged {
+    /// Whether the node's state has each large key that this connection has made or has seen.
+    knows_sizes: bool,
+    trial_work: u64,
+}
+
+impl Staged {
+    /// Sees each command. A few bytes of a script or of RENAME can make a key of any size.
+    #[inline]
+    pub(crate) fn note(&mut self, command: &Command, bytes: usize, is_queued: bool) {
+        if self.knows_sizes {
+            self.knows_sizes = match command.route {
+                // A follower may answer it before it has applied it.
+                _ if bytes > IN_FLIGHT_BYTES_MAX => false,
+                Route::Log => has_only_one_key(command),
+                Route::Staged => !is_queued,
+                Route::LogIfStoring | Route::ViewThenLog => false,
+                _ => true,
+            };
+        }
+    }
+
+    pub(crate) fn start(&mut self, parts: &mut Parts, mark: Mark, words: Vec<Bytes>) {
+        let call = parts.connection.single_call(words);
+        if !parts.lane.is_writing() {
+            self.trial_work = 0;
+        }
+        let may_trust_trial = self.knows_sizes
+            && self.trial_work < TRIAL_WORK_MAX
+            && parts.replies.memory.in_flight_bytes <= IN_FLIGHT_BYTES_MAX;
+        if may_trust_trial && self.is_small(parts, &call) {
+            return hand_to_log(parts, mark, call);
+        }
+        let context = Arc::clone(&parts.context);
+        let caught_up = async move { context.view().await.map(drop) };
+        parts.alone(
+            mark,
+            caught_up,
+            move |parts, caught_up: Result<()>| match caught_up {
+                Ok(()) => {
+                    parts.hand_to(move |own: &mut Self, parts| own.start_alone(parts, mark, call));
+                }
+                Err(failure) => parts.fail(mark, failure),
+            },
+        );
+    }
+
+    /// The node's state has all earlier writes of the connection.
+    fn start_alone(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+        self.trial_work = 0;
+        self.knows_sizes = self.is_small(parts, &call);
+        if self.knows_sizes {
+            return hand_to_log(parts, mark, call);
+        }
+        let context = Arc::clone(&parts.context);
+        let stored = async move { context.store(&call).await };
+        parts.reply_alone(mark, stored, Parts::executed);
+    }
+
+    /// Whether it succeeds within a small budget, on what is in memory.
+    fn is_small(&mut self, parts: &mut Parts, call: &Call) -> bool {
+        let trial = CachedRequest {
+            database: call.database,
+            request: &call.request,
+            seed: parts.context.next_seed(),
+            rights: None,
+            trial: None,
+        };
+        let view = parts.lane.replica().raft.state().view();
+        let Ok(outcome) = view.execute_cached(trial, &mut Overlay::default()) else {
+            return false;
+        };
+        self.trial_work += outcome.work;
+        parts.time_slice.add(outcome.work);
+        !matches!(outcome.reply, Reply::Error(_))
+    }
+}

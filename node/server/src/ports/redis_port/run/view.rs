@@ -1,0 +1,450 @@
+//! Serves reads from their views: from memory if possible, otherwise on a thread that may block.
+//!
+//! Keys expire by the replicated clock, which moves only with log entries. A read that meets a key
+//! whose deadline has passed since the last entry advances that clock and is repeated. Within a
+//! pipeline it cannot be, and sees the key until the next sweep.
+
+mod cached_reads;
+pub(crate) mod prefetch;
+pub(crate) mod scan;
+mod scripts;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_raft::shard::{Coverage, Target};
+use kelp_raft::{NotCached, StateError, StateView};
+use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_redis::cluster::SLOT_COUNT;
+use kelp_redis::command::Command;
+use kelp_redis::table::Flag;
+use kelp_redis::{Lookups, Reply, Request};
+use kelp_wire::{RespEncoder, Status};
+
+use super::incoming::Incoming;
+use super::log::only_key;
+use super::parts::{Parts, TURN_WORK_MAX};
+use crate::observe::{CommandResult, RequestKind};
+use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage};
+use crate::ports::connections::lane::footprint::Footprint;
+use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::key_count::KeyCount;
+use crate::ports::redis_port::long_trial::shortage_failure;
+use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::plan::Reading;
+use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::replies::recorder::Finished;
+use crate::ports::redis_port::timeouts::DEADLINE;
+use crate::ports::shard::check_read;
+
+use cached_reads::{CachedReads, Site};
+
+/// The status of a read that met an overdue key.
+const OVERDUE: Status = Status::NotFound;
+
+/// The work of a GET besides its reply, as its handler would be charged.
+const GET_WORK: u64 = 400;
+
+pub(crate) struct View {
+    cached_reads: CachedReads,
+}
+
+impl View {
+    pub(crate) fn new(context: &RedisContext) -> Self {
+        Self {
+            cached_reads: CachedReads::new(context),
+        }
+    }
+
+    /// Answers a read at once if it can, and otherwise lets it wait in the lane for a view.
+    #[inline]
+    pub(crate) fn start(
+        &mut self,
+        parts: &mut Parts,
+        reading: Reading,
+        incoming: &mut Incoming<'_>,
+    ) {
+        let answered = match reading {
+            Reading::Get => get_directly(parts, incoming),
+            Reading::Handler => self.read_directly(parts, incoming),
+            Reading::Size | Reading::Keys | Reading::Scan => None,
+        };
+        if answered.is_none() {
+            wait_for_view(parts, reading, incoming);
+        }
+    }
+
+    pub(crate) fn end_pass(&mut self) {
+        self.cached_reads.end_pass();
+    }
+
+    /// The read that all other replies wait for is served even if those fill the memory.
+    pub(crate) fn serve_ready(&mut self, parts: &mut Parts) {
+        while let Some(next) = parts.lane.peek_ready()
+            && !parts.time_slice.is_used()
+            && (parts.replies.memory.may_serve()
+                || (next.slot == parts.replies.slots.next_reply()
+                    && parts.replies.memory.output.is_empty()))
+            && let Some((mark, read, view)) = parts.lane.next_ready()
+        {
+            self.serve(parts, mark, read, view);
+        }
+    }
+
+    /// Like [`get_directly`], with the command's handler.
+    #[inline(never)]
+    fn read_directly(&mut self, parts: &mut Parts, incoming: &Incoming<'_>) -> Option<()> {
+        // A longer command would exceed the budget, and is not worth a copy.
+        let is_short = (incoming.bytes as u64) < TURN_WORK_MAX / 8;
+        (is_short && incoming.command.has(Flag::ReadOnly) && may_answer_directly(parts))
+            .then_some(())?;
+        let site = Site {
+            view: parts.pass.view()?,
+            slot: parts.replies.slots.next_reply(),
+            database: parts.connection.database,
+            trial: None,
+        };
+        self.cached_reads.load(
+            incoming.arguments.sent,
+            incoming.bytes,
+            parts.connection.version,
+        );
+        let outcome =
+            self.cached_reads
+                .execute(site, &parts.connection.login, &mut parts.time_slice, None);
+        self.cached_reads.unload(incoming.bytes);
+        match &outcome {
+            // An error needs a slot, by which it is counted.
+            Ok(outcome) if !outcome.saw_overdue && !matches!(outcome.reply, Reply::Error(_)) => {
+                answer_directly(
+                    parts,
+                    incoming.command,
+                    &outcome.reply,
+                    self.cached_reads.lookups,
+                )
+            }
+            _ => None,
+        }
+    }
+
+    fn serve(&mut self, parts: &mut Parts, mark: Mark, mut read: Read, view: Arc<StateView>) {
+        // A request checks itself when it is executed.
+        let allowed = parts
+            .connection
+            .login
+            .check_again(|rights| match (&read, mark.command) {
+                (Read::Get(database, key), _) => {
+                    rights.check_key(Action::Get, key, KeyAccess::Read)?;
+                    rights.check_database(*database)
+                }
+                (Read::Request(_), _) | (_, None) => Ok(()),
+                (
+                    Read::Keys(database, _) | Read::Size(database) | Read::Scan(database, _),
+                    Some(command),
+                ) => rights.check_in(*database, command, &[]),
+            });
+        if let Err(error) = allowed {
+            return parts.refuse(mark, error);
+        }
+        if let Err(target) = check_served(parts, &mut read) {
+            return parts.refuse(mark, target.into());
+        }
+        if let Read::Get(database, key) = &read
+            && let Some(reply) = cached_value(&view, *database, key)
+            && parts.replies.has_memory_for(&reply)
+        {
+            parts.replies.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
+            return parts.answer(mark, Ok(reply));
+        }
+        match read {
+            Read::Get(database, key) => {
+                let call = Call {
+                    database,
+                    request: Request::command(vec!["get".into(), key], mark.version),
+                    credential: parts.connection.login.gate.actor().credential,
+                };
+                self.serve_request(parts, mark, Arc::new(call), view);
+            }
+            Read::Request(call) => self.serve_request(parts, mark, call, view),
+            Read::Keys(database, pattern) => {
+                let rights = checked_rights(parts);
+                let class = ReadClass::Walk;
+                parts
+                    .lane
+                    .read_from_disk_as(class, mark, move |out, limit| {
+                        let found = keys(&view, &rights, (database, None), &pattern, limit)?;
+                        Ok(found.map(|found| {
+                            *out = found.encode(mark.version);
+                            Status::Ok
+                        }))
+                    });
+            }
+            Read::Size(database) => {
+                let view = StateView::clone(&view);
+                let count = KeyCount::new(
+                    &parts.context.replica().raft,
+                    view,
+                    checked_rights(parts),
+                    database,
+                );
+                parts.lane.read_from_disk(mark, move |out, _| {
+                    RespEncoder::new(out, mark.version).count(count.run()?);
+                    Ok(Some(Status::Ok))
+                });
+            }
+            Read::Scan(database, job) => {
+                let rights = checked_rights(parts);
+                let serve = move |access, out: &mut bytes::BytesMut| {
+                    let mut encoder = RespEncoder::new(out, mark.version);
+                    job.serve(database, &view, &rights, access, &mut encoder)
+                };
+                let mut reply = bytes::BytesMut::new();
+                match serve(Access::Memory, &mut reply).transpose() {
+                    Some(result) if reply.len() <= parts.replies.memory.reply_bytes_free() => {
+                        served(
+                            parts,
+                            mark,
+                            result.map(|status| ServedRead { status, reply }),
+                        );
+                    }
+                    _ => parts
+                        .lane
+                        .read_from_disk(mark, move |out, _| serve(Access::Disk, out)),
+                }
+            }
+        }
+    }
+
+    fn serve_request(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        call: Arc<Call>,
+        view: Arc<StateView>,
+    ) {
+        let site = Site {
+            view: &view,
+            slot: mark.slot,
+            database: call.database,
+            trial: None,
+        };
+        let cached = self.cached_reads.execute(
+            site,
+            &parts.connection.login,
+            &mut parts.time_slice,
+            Some(&call.request),
+        );
+        let is_long = matches!(cached, Err(NotCached::TooLong));
+        if let Ok(outcome) = cached
+            && !outcome.saw_overdue
+            && parts.replies.has_memory_for(&outcome.reply)
+        {
+            parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
+            return parts.answer(mark, Ok(outcome.reply));
+        }
+        let (seed, rights) = (parts.context.next_seed(), checked_rights(parts));
+        if parts.replies.slots.is_last(mark.slot) && mark.wait != Wait::SecondRead {
+            parts.replies.slots.keep_for_repeat(Arc::clone(&call));
+        }
+        let is_get = mark.command.is_some_and(Command::is_get);
+        let class = if is_long && !is_get {
+            ReadClass::Long
+        } else {
+            ReadClass::Unknown
+        };
+        let metrics = Arc::clone(&parts.context.metrics);
+        parts
+            .lane
+            .read_from_disk_as(class, mark, move |out, mut limit| {
+                if is_get {
+                    // It reads one value, and a second try would read that again.
+                    limit.work_max = ReadLimit::NONE.work_max;
+                }
+                let view = view.redis(seed)?.with_rights(&rights);
+                let (outcome, lookups) =
+                    Lookups::of(|| limit.execute(view, call.database, &call.request));
+                let Some(outcome) = outcome? else {
+                    return Ok(None);
+                };
+                // After an overdue key, the read is usually repeated.
+                if !outcome.saw_overdue {
+                    metrics.activity.add_lookups(lookups);
+                }
+                *out = outcome.reply.encode(mark.version);
+                Ok(Some(if outcome.saw_overdue {
+                    OVERDUE
+                } else {
+                    Status::Ok
+                }))
+            });
+    }
+}
+
+pub(crate) fn read(parts: &mut Parts, mark: Mark, read: Read) {
+    let deadline = mark.started + parts.context.outage.time_max(DEADLINE);
+    let footprint = |read: &Read| footprint_of_read(mark, read);
+    parts.lane.read_in_group(mark, deadline, read, footprint);
+}
+
+pub(crate) fn served(parts: &mut Parts, mark: Mark, result: Result<ServedRead, StateError>) {
+    let ServedRead { status, reply } = match result {
+        Ok(served) => match Shortage::of(&served) {
+            Some(shortage) => return parts.refuse(mark, shortage_failure(shortage)),
+            None => served,
+        },
+        Err(error) => {
+            tracing::error!(
+                error = &error as &dyn std::error::Error,
+                "a read failed in the storage engine"
+            );
+            return parts.refuse(mark, Failure::BROKEN_READ);
+        }
+    };
+    if status == OVERDUE
+        && let Some(call) = parts.replies.slots.take_repeatable(mark.slot)
+    {
+        let (context, wait) = (Arc::clone(&parts.context), Wait::SecondRead);
+        let advanced = async move { context.advance_clock().await };
+        parts.alone(mark, advanced, move |parts, ()| {
+            read(parts, Mark { wait, ..mark }, Read::Request(call));
+        });
+    } else {
+        parts.answer_reserved(mark, reply);
+    }
+}
+
+/// The rights for a read that has passed its check.
+fn checked_rights(parts: &Parts) -> Arc<Rights> {
+    let user = parts
+        .connection
+        .login
+        .gate
+        .user()
+        .expect("the check has found a user");
+    Arc::clone(&user.rights)
+}
+
+#[inline(never)]
+fn wait_for_view(parts: &mut Parts, reading: Reading, incoming: &mut Incoming<'_>) {
+    let (mark, database) = (incoming.open(parts), parts.connection.database);
+    let arguments = &mut incoming.arguments;
+    let job = match reading {
+        Reading::Get => Read::Get(database, Bytes::copy_from_slice(arguments.first())),
+        Reading::Handler => Read::Request(parts.connection.single_call(arguments.take_words())),
+        Reading::Size => Read::Size(database),
+        Reading::Keys => Read::Keys(database, arguments.words()[1].clone().into()),
+        Reading::Scan => return scan::scan(parts, mark, arguments.words()),
+    };
+    read(parts, mark, job);
+}
+
+/// Answers a GET while it is parsed, if its value is in memory. Otherwise, and on errors, it does
+/// nothing and returns `None`.
+#[inline]
+fn get_directly(parts: &mut Parts, incoming: &Incoming<'_>) -> Option<()> {
+    may_answer_directly(parts).then_some(())?;
+    let reply = cached_value(
+        parts.pass.view()?,
+        parts.connection.database,
+        incoming.arguments.first(),
+    )?;
+    parts.time_slice.add(GET_WORK);
+    answer_directly(
+        parts,
+        incoming.command,
+        &reply,
+        Lookups::one(!matches!(reply, Reply::Null)),
+    )
+}
+
+/// Whether a read needs no reply slot: for its order, for CLIENT REPLY or for SLOWLOG.
+#[inline]
+fn may_answer_directly(parts: &mut Parts) -> bool {
+    let Replies { slots, memory, .. } = &parts.replies;
+    slots.len() == 0
+        && slots.is_on()
+        && memory.may_serve()
+        && !parts.facts().is_observed
+        && take_view(parts)
+}
+
+/// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on which
+/// the rights and slots that were checked still hold.
+#[inline]
+pub(super) fn take_view(parts: &mut Parts) -> bool {
+    // A view must be newer than the registration of the keys that a client tracks.
+    if parts.connection.recipient.tracking.is_on() {
+        return false;
+    }
+    if parts.pass.view().is_some() {
+        return true;
+    }
+    let has_slots = parts.pass.take_view(&parts.context);
+    // Later commands use the view too, so the table is followed even if the slots have changed.
+    parts.pass.view().is_some() && !parts.connection.follow_table(&mut parts.replies) && has_slots
+}
+
+/// Appends the reply to a read that has no slot. Without memory for it, it does nothing and
+/// returns `None`.
+fn answer_directly(
+    parts: &mut Parts,
+    command: &'static Command,
+    reply: &Reply,
+    lookups: Lookups,
+) -> Option<()> {
+    parts.replies.has_memory_for(reply).then_some(())?;
+    let started = parts.now();
+    parts.replies.slots.skip();
+    parts.pass.note_answered(command);
+    parts.replies.recorder.activity.lookups += lookups;
+    reply.encode_into(
+        parts.connection.version,
+        &mut parts.replies.memory.output.bytes,
+    );
+    let finished = Finished {
+        command: Some(command.index),
+        kind: RequestKind::Read,
+        result: CommandResult::Success,
+        started,
+    };
+    parts.replies.recorder.count(&parts.context, finished);
+    Some(())
+}
+
+/// Checks a read that has its view.
+#[inline]
+fn check_served(parts: &Parts, read: &mut Read) -> Result<(), Target> {
+    check_read(&parts.context.replica().raft, |served| match read {
+        // A listing may have arrived just before the first split was planned.
+        _ if served.slots().len() == SLOT_COUNT => Ok(()),
+        Read::Get(database, key) => served.check_key(*database, key),
+        Read::Request(call) => {
+            served.check_request(call.database, &call.request, Coverage::Cluster)
+        }
+        Read::Size(database) | Read::Keys(database, _) => {
+            served.check_database(*database, Coverage::Cluster)
+        }
+        Read::Scan(database, job) => {
+            job.filter.slots = parts
+                .connection
+                .is_cluster()
+                .then(|| parts.context.own_slots());
+            served.check_database(*database, parts.connection.coverage())
+        }
+    })
+}
+
+/// The keys that decide the reply to a read.
+fn footprint_of_read(mark: Mark, read: &Read) -> Footprint {
+    match read {
+        Read::Get(database, key) => Footprint::of_key(*database, key),
+        Read::Request(call) => only_key(mark, call).map_or(Footprint::Everything, |key| {
+            Footprint::of_key(call.database, key)
+        }),
+        Read::Size(_) | Read::Keys(..) | Read::Scan(..) => Footprint::Everything,
+    }
+}
