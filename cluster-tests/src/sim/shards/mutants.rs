@@ -70,7 +70,7 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "list_foreign_keys",
-        place: "node/server/src/ports/redis_port/cluster/topology.rs",
+        place: "node/server/src/ports/redis_port/node/cluster/topology.rs",
         bug: "A node lists the keys of all slots, also those that wait for the cleanup.",
         needs: Shards(Suspension),
         finder: "a node lists only what its shard has",

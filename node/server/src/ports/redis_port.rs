@@ -11,28 +11,23 @@
 //! login gets its slot on accept, because Redis clients may connect long before they send a command.
 //! Differences from Redis are listed in docs/redis/clients.md.
 
-mod acl;
 mod answer;
 mod arguments;
 mod blocking;
 mod changes;
-mod clients;
-mod cluster;
 mod commands;
 mod connection;
 mod cursors;
 mod endpoint;
 mod execute;
-mod info;
 mod key_count;
 mod listener;
 mod long_trial;
 mod mark;
 mod messages;
-mod node_call;
+mod node;
 mod order;
 mod outage;
-mod parameters;
 mod part;
 mod pass;
 mod peers;
@@ -40,7 +35,6 @@ mod plan;
 mod pops;
 mod proposal;
 mod publish;
-mod range;
 mod read;
 mod record;
 mod registry;
@@ -48,8 +42,6 @@ mod relay;
 mod replies;
 mod run;
 mod samples;
-mod saves;
-mod sentinel;
 mod session;
 mod shard;
 mod slow_commands;
@@ -96,15 +88,16 @@ pub(crate) use commands::command_names;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
 pub use endpoint::Endpoint;
 pub use listener::RedisListener;
+pub(crate) use node::sentinel::check_master_name;
 pub(crate) use outage::Outage;
 pub use outage::RespOutage;
 pub(crate) use part::serve_parts;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
-pub(crate) use sentinel::check_master_name;
 
 use answer::FULL;
 use listener::{PORT, PortMode, ServerKind};
+use node::{cluster, info, parameters, sentinel};
 use session::Session;
 
 /// Timeout for the first byte and the TLS handshake on a TLS-only port.

@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RedisContext;
-use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
+use super::node::clients::{Client, Interrupt};
 use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
 use super::timeouts::REPLY_TIME_MAX;

@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RedisContext;
-use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
 use super::long_trial::shortage_failure;
+use super::node::clients::{Client, Interrupt};
 use super::registry::WAIT_MAX;
 use crate::ports::connections::change_reader::{ChangeFailure, ChangeReader};
 use crate::ports::connections::disk_read::Shortage;

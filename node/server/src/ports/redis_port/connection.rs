@@ -16,10 +16,10 @@ use tokio::sync::oneshot;
 
 use super::RedisContext;
 use super::answer::FULL;
-use super::clients::{Addresses, Client, Interrupt};
 use super::execute::Call;
 use super::listener::{PortMode, ServerKind};
-use super::node_call::NodeCall;
+use super::node::NodeCall;
+use super::node::clients::{Addresses, Client, Interrupt};
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
 use super::replies::Replies;

@@ -10,7 +10,7 @@ use kelp_redis::arguments::integer;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
-use super::clients::Delivery;
+use super::node::clients::Delivery;
 use super::run::parts::Parts;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 

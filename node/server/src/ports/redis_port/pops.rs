@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use super::RedisContext;
-use super::clients::Client;
+use super::node::clients::Client;
 use super::outage::CHECK_INTERVAL;
 pub(super) use put_back::{Abandoned, Popped, PutBack, PutBacks};
 pub(super) use undelivered::Undelivered;

@@ -10,8 +10,8 @@ use kelp_seams::Monotonic;
 
 use super::RedisContext;
 use super::answer::{apply_failure, needs_upgrade, outcome_failure};
-use super::clients::Client;
 use super::execute::{Call, Executed};
+use super::node::clients::Client;
 use super::outage::WAIT_TIME_MAX;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::Result;

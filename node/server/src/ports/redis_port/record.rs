@@ -13,9 +13,9 @@ use kelp_redis::{DATABASE_COUNT, Settings};
 
 use super::RedisContext;
 use super::arguments::Arguments;
-use super::clients::Client;
 use super::connection::Connection;
 use super::connection::login::Login;
+use super::node::clients::Client;
 use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;

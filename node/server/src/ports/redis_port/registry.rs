@@ -16,12 +16,12 @@ use tokio::sync::watch;
 
 use super::RedisContext;
 use super::blocking::WaitQueues;
-use super::clients::Clients;
-use super::cluster::Topology;
 use super::cursors::Cursors;
+use super::node::clients::Clients;
+use super::node::cluster::Topology;
+use super::node::sentinel::Sentinel;
 use super::publish::Received;
 use super::samples::Samples;
-use super::sentinel::Sentinel;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;

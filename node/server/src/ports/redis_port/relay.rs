@@ -15,8 +15,8 @@ use kelp_wire::{RespEncoder, RespVersion};
 use tokio::sync::oneshot;
 
 use super::RedisContext;
-use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
+use super::node::clients::{Client, Interrupt};
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit, Spread};

@@ -8,8 +8,8 @@ use kelp_redis::subscribers::Topic;
 use kelp_redis::{Glob, Reply};
 use kelp_seams::Monotonic;
 
-use super::clients::{Client, Delivery, SharedMessage};
-use super::sentinel::is_event_channel;
+use super::node::clients::{Client, Delivery, SharedMessage};
+use super::node::sentinel::is_event_channel;
 use crate::ports::failure::{Failure, Result};
 
 /// Matching steps for one log entry, message or listing: about half a second.

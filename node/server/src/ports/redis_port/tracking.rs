@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use kelp_raft::{Change, Revision};
 
-use super::clients::{Client, Delivery};
+use super::node::clients::{Client, Delivery};
 use crate::observe::MemoryMetrics;
 
 /// The memory of a tracked key besides its name.

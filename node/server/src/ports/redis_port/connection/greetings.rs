@@ -9,11 +9,11 @@ use kelp_wire::RespVersion;
 use super::Connection;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::info::REDIS_VERSION;
 use crate::ports::redis_port::listener::ServerKind;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::node::info::REDIS_VERSION;
+use crate::ports::redis_port::node::sentinel::NO_MASTER;
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::sentinel::NO_MASTER;
 use crate::ports::redis_port::state::ReplyMode;
 
 /// Maximum length of a client name or library field. Redis has no limit; a listing needs one.

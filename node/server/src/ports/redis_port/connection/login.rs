@@ -11,7 +11,7 @@ use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::access_failure;
-use crate::ports::redis_port::clients::Client;
+use crate::ports::redis_port::node::clients::Client;
 
 /// Invariants:
 /// - The slot is taken with the first user, and kept when that user changes or is lost.

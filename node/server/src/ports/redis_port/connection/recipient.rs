@@ -16,9 +16,9 @@ use kelp_wire::RespVersion;
 use super::login::Login;
 use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::clients::{Client, Delivery};
-use crate::ports::redis_port::parameters::Local;
-use crate::ports::redis_port::sentinel::EVENT_CHANNELS;
+use crate::ports::redis_port::node::clients::{Client, Delivery};
+use crate::ports::redis_port::node::parameters::Local;
+use crate::ports::redis_port::node::sentinel::EVENT_CHANNELS;
 use crate::ports::redis_port::state::{Subscribed, Tracking, TrackingOptions};
 use crate::ports::redis_port::subscriptions::Subscriptions;
 

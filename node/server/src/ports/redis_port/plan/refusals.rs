@@ -18,7 +18,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::needs_upgrade;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::listener::ServerKind;
-use crate::ports::redis_port::sentinel::event_refusal;
+use crate::ports::redis_port::node::sentinel::event_refusal;
 use crate::ports::shard::{SHARED_ALONE, check_redis, is_shared};
 
 /// EXEC checks the data commands of a transaction together.

@@ -7,7 +7,7 @@ use kelp_wire::RespVersion;
 
 use super::*;
 
-use crate::ports::redis_port::clients::{Addresses, Client};
+use crate::ports::redis_port::node::clients::{Addresses, Client};
 
 const SENDER: NodeId = NodeId::new(1);
 const START: Monotonic = Monotonic::from_nanos(0);

@@ -17,11 +17,11 @@ use kelp_seams::Monotonic;
 use crate::observe::{Activity, CommandResult, RequestKind};
 use crate::ports::connections::caller::Caller;
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::clients::{Client, Delivery, SharedMessage};
 use crate::ports::redis_port::commands::label_of;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::parameters::{Local, SLOW_MICROS};
+use crate::ports::redis_port::node::clients::{Client, Delivery, SharedMessage};
+use crate::ports::redis_port::node::parameters::{Local, SLOW_MICROS};
 use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry, Words};
 use crate::ports::redis_port::state::ReplyOrder;
 

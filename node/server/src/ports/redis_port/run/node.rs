@@ -23,7 +23,7 @@ use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::messages::send_messages_first;
-use crate::ports::redis_port::node_call::encoded;
+use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::record::audit_node_command;

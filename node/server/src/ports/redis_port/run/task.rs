@@ -11,7 +11,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::node_call::encoded;
+use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::plan::Work;
 
 pub(super) fn start(

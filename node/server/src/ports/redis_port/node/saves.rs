@@ -4,15 +4,15 @@ use bytes::Bytes;
 use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 
-use super::RedisContext;
 use crate::access::Actor;
 use crate::observe::status_report::ReportedBackups;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::RedisContext;
 use crate::ports::services::backup::check_backup;
 use crate::replica::backups::Start;
 
 impl RedisContext {
-    pub(super) async fn background_save(&self, actor: Actor, options: &[Bytes]) -> Result<Reply> {
+    pub(crate) async fn background_save(&self, actor: Actor, options: &[Bytes]) -> Result<Reply> {
         let (start, reply) = match options {
             [] => (Start::UnlessRunning, "Background saving started"),
             [option] if is(option, "schedule") => {
@@ -34,18 +34,18 @@ impl RedisContext {
 
     /// In Unix seconds; 0 before the first backup. Without backups it is now, because writes are
     /// saved continuously.
-    pub(super) fn last_save(&self) -> u64 {
+    pub(crate) fn last_save(&self) -> u64 {
         let last_ms = self.backups().map(|backups| backups.last_ms.unwrap_or(0));
         last_ms.unwrap_or_else(|| self.port.clock.wall().get()) / 1_000
     }
 
     /// `None` without the option `backup_to`.
-    pub(super) fn backups(&self) -> Option<ReportedBackups> {
+    pub(crate) fn backups(&self) -> Option<ReportedBackups> {
         self.port.scheduled_backups.report(self.port.clock.wall())
     }
 
     /// Checks the right to take backups, and writes the audit record.
-    pub(super) async fn record_backup(&self, actor: Actor, command: &str) -> Result<()> {
+    pub(crate) async fn record_backup(&self, actor: Actor, command: &str) -> Result<()> {
         let recorded = self.port.access.record(actor, &check_backup, command).await;
         recorded.map_err(|error| self.access_error(actor, error))
     }

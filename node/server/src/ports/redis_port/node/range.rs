@@ -13,22 +13,22 @@ use kelp_redis::own::{KeyState, revision_reply};
 use kelp_redis::{Kind, Reply, Request};
 use kelp_wire::{CollectionType, LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry};
 
-use super::execute::Call;
-use super::node_call::NodeCall;
-use super::relay::Relayed;
+use super::NodeCall;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::ReadLimit;
 use crate::ports::connections::scan::{
     PageEnd, PageReader, ScanFault, ScanJob, ScanRunner, TOO_MANY_SNAPSHOTS,
 };
 use crate::ports::failure::{Effect, Failure, Result};
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::relay::Relayed;
 use crate::ports::relay::Origin;
 use crate::ports::shard::check_read;
 
 const BAD_CURSOR: &str = "ERR invalid cursor; send it with the arguments of the first page";
 
 impl NodeCall {
-    pub(super) async fn range(self, database: u8, origin: Origin) -> Result<Reply> {
+    pub(crate) async fn range(self, database: u8, origin: Origin) -> Result<Reply> {
         let (context, query) = (&self.context, RangeQuery::parse(&self.arguments)?);
         let (start, end) = &query.range;
         let target = match check_read(&context.replica().raft, |served| {

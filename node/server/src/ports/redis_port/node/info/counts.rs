@@ -35,7 +35,7 @@ const COUNTER_NAMES: [&str; 7] = [
 
 /// What INFO remembers between calls.
 #[derive(Default)]
-pub(in crate::ports::redis_port) struct InfoCounts {
+pub(crate) struct InfoCounts {
     /// The counters at the last reset.
     at_reset: Mutex<[u64; COUNTER_NAMES.len()]>,
     /// The oldest first.
@@ -45,7 +45,7 @@ pub(in crate::ports::redis_port) struct InfoCounts {
 }
 
 /// Runs until the port closes.
-pub(in crate::ports::redis_port) async fn sample_rates(context: Arc<RedisContext>) {
+pub(crate) async fn sample_rates(context: Arc<RedisContext>) {
     loop {
         let sample = (
             context.port.clock.monotonic(),
@@ -63,7 +63,7 @@ pub(in crate::ports::redis_port) async fn sample_rates(context: Arc<RedisContext
 }
 
 impl RedisContext {
-    pub(in crate::ports::redis_port) fn reset_counters(&self) {
+    pub(crate) fn reset_counters(&self) {
         let mut at_reset = lock(&self.info_counts.at_reset);
         *at_reset = self.counters();
     }

@@ -8,14 +8,14 @@ use kelp_redis::Reply;
 
 use crate::observe::MemoryMetrics;
 
-pub(in crate::ports::redis_port) struct SharedMessage {
+pub(crate) struct SharedMessage {
     reply: Reply,
     /// Where it is counted, from its first delivery on.
     counted: OnceLock<Arc<MemoryMetrics>>,
 }
 
 impl SharedMessage {
-    pub(in crate::ports::redis_port) fn new(reply: Reply) -> Arc<Self> {
+    pub(crate) fn new(reply: Reply) -> Arc<Self> {
         let counted = OnceLock::new();
         Arc::new(Self { reply, counted })
     }

@@ -13,14 +13,14 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 use sha2::{Digest, Sha256};
 
-use super::RedisContext;
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
+use crate::ports::redis_port::RedisContext;
 
-pub(super) use counts::{InfoCounts, sample_rates};
+pub(crate) use counts::{InfoCounts, sample_rates};
 
 /// The reported Redis version: Kelp has the commands of 7.2, and the field TTLs of 7.4.
-pub(super) const REDIS_VERSION: &str = "7.4.0";
+pub(crate) const REDIS_VERSION: &str = "7.4.0";
 
 /// Only `all`, `everything` or their name selects these sections.
 const LONG_SECTIONS: [&str; 2] = ["Commandstats", "Latencystats"];
@@ -70,7 +70,7 @@ const SENTINEL_SECTIONS: [Section; 5] = [
 
 impl RedisContext {
     /// The named sections, or the default ones. Unknown names are ignored.
-    pub(super) async fn info(&self, credential: Credential, names: &[Bytes]) -> Result<Reply> {
+    pub(crate) async fn info(&self, credential: Credential, names: &[Bytes]) -> Result<Reply> {
         let wants = |title: &str| is_selected(title, names);
         if wants("Memory") || wants("Keyspace") {
             self.wait_for_estimate().await;
@@ -84,7 +84,7 @@ impl RedisContext {
     }
 
     /// Like `info`, on the Sentinel port.
-    pub(super) fn sentinel_info(&self, names: &[Bytes]) -> Reply {
+    pub(crate) fn sentinel_info(&self, names: &[Bytes]) -> Reply {
         Reply::text(self.texts_of(&SENTINEL_SECTIONS, names).join("\r\n"))
     }
 
@@ -109,7 +109,7 @@ impl RedisContext {
     }
 
     /// The bytes of memtables, of client buffers, and of all data.
-    pub(super) fn memory_use(&self) -> [usize; 3] {
+    pub(crate) fn memory_use(&self) -> [usize; 3] {
         let held = self
             .port
             .slots
@@ -276,7 +276,7 @@ fn kelp(context: &RedisContext) -> Vec<String> {
 }
 
 /// A size such as `1.50M`.
-pub(super) fn human(bytes: u64) -> String {
+pub(crate) fn human(bytes: u64) -> String {
     match bytes.max(1).ilog(1_024) as usize {
         0 => format!("{bytes}B"),
         power => {

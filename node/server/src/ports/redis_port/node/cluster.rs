@@ -15,14 +15,14 @@ use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_redis::route::ClusterCommand;
 use kelp_redis::{Glob, Reply};
 
-use super::RedisContext;
-use super::execute::UserView;
-use super::key_count::KeyCount;
-use super::node_call::NodeCall;
-use super::read::{keys, records};
+use super::NodeCall;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::UserView;
+use crate::ports::redis_port::key_count::KeyCount;
+use crate::ports::redis_port::read::{keys, records};
 
-pub(super) use topology::{Topology, follow_peers};
+pub(crate) use topology::{Topology, follow_peers};
 
 /// The most keys that a command about one slot reads.
 const SIZE_EXACT_MAX: usize = 1_000_000;
@@ -31,7 +31,7 @@ const SIZE_EXACT_MAX: usize = 1_000_000;
 const LISTED_BYTES_MAX: usize = 64 << 20;
 
 impl NodeCall {
-    pub(super) async fn cluster(self, command: ClusterCommand) -> Result<Reply> {
+    pub(crate) async fn cluster(self, command: ClusterCommand) -> Result<Reply> {
         if !self.is_cluster {
             return Err(Failure::of(
                 "ERR This instance has cluster support disabled",
@@ -64,7 +64,7 @@ impl NodeCall {
     }
 
     /// KEYS, within the slots of this node.
-    pub(super) async fn own_keys(self) -> Result<Reply> {
+    pub(crate) async fn own_keys(self) -> Result<Reply> {
         let UserView { view, rights } = self.view().await?;
         let pattern = Glob::new(&self.arguments[1]);
         let slots = self.context.own_slots();
@@ -74,7 +74,7 @@ impl NodeCall {
     }
 
     /// DBSIZE, within the slots of this node.
-    pub(super) async fn own_size(self) -> Result<Reply> {
+    pub(crate) async fn own_size(self) -> Result<Reply> {
         let UserView { view, rights } = self.view().await?;
         let context = &self.context;
         let count = KeyCount::new(&context.replica().raft, view, rights, 0)

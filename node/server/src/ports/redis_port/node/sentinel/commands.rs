@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::node_call::NodeCall;
+use crate::ports::redis_port::node::NodeCall;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
 
@@ -26,7 +26,7 @@ const ASKED_NAMES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 200;
 
 /// Clients take `LOADING` for a failed connection, and ask the next Sentinel.
-pub(in crate::ports::redis_port) const NO_MASTER: Failure =
+pub(crate) const NO_MASTER: Failure =
     Failure::of("LOADING this node knows no master that can serve; ask another Sentinel")
         .caused_by(Status::Unavailable);
 
@@ -39,10 +39,7 @@ pub(crate) fn check_master_name(name: &[u8]) -> Result<&str, String> {
 }
 
 impl NodeCall {
-    pub(in crate::ports::redis_port) async fn sentinel(
-        self,
-        command: SentinelCommand,
-    ) -> Result<Reply> {
+    pub(crate) async fn sentinel(self, command: SentinelCommand) -> Result<Reply> {
         if self.is_cluster {
             return Err(Failure::of("ERR SENTINEL is not allowed in cluster mode"));
         }
@@ -86,7 +83,7 @@ impl NodeCall {
 
 impl RedisContext {
     /// The section Sentinel of INFO. It does not wait for reports.
-    pub(in crate::ports::redis_port) fn sentinel_lines(&self) -> Vec<String> {
+    pub(crate) fn sentinel_lines(&self) -> Vec<String> {
         let named = lock(&self.registry().sentinel.view).named(self.port.clock.monotonic());
         let state = named.map_or_else(
             || "status=odown,address=0.0.0.0:0".to_owned(),

@@ -24,17 +24,17 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
-use super::{Endpoint, RedisContext};
 use crate::base::lock::lock;
+use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
+use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::leadership::LeaderLocation;
 use crate::replica::shard::first_shard_nodes;
 use choice::{Health, Report, View};
 use events::Switch;
 
-pub(super) use commands::NO_MASTER;
+pub(crate) use commands::NO_MASTER;
 pub(crate) use commands::check_master_name;
-pub(super) use events::{EVENT_CHANNELS, event_refusal, is_event_channel};
+pub(crate) use events::{EVENT_CHANNELS, event_refusal, is_event_channel};
 
 /// The interval of the reports. A dead node is noticed within it, if no client asks earlier.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -47,9 +47,9 @@ const GRACE: Duration = Duration::from_millis(750);
 
 pub(crate) struct Sentinel {
     /// The listen address of this node's Sentinel port, and what it announces.
-    pub(super) port: OnceLock<(SocketAddr, Endpoint)>,
+    pub(crate) port: OnceLock<(SocketAddr, Endpoint)>,
     /// The subscribers on that port. Only events are delivered to them.
-    pub(super) subscriptions: Mutex<Subscriptions>,
+    pub(crate) subscriptions: Mutex<Subscriptions>,
     view: Mutex<View>,
     /// The names that clients have asked for, newest last.
     asked_names: Mutex<Vec<String>>,
@@ -60,7 +60,7 @@ pub(crate) struct Sentinel {
 }
 
 impl Sentinel {
-    pub(super) fn new(node: NodeId) -> Self {
+    pub(crate) fn new(node: NodeId) -> Self {
         Self {
             port: OnceLock::new(),
             subscriptions: Mutex::default(),
@@ -72,7 +72,7 @@ impl Sentinel {
     }
 
     /// Takes a peer's report and returns this node's; `None` if it is malformed.
-    pub(super) fn exchange(&self, peer: NodeId, report: &Reply, now: Monotonic) -> Option<Reply> {
+    pub(crate) fn exchange(&self, peer: NodeId, report: &Reply, now: Monotonic) -> Option<Reply> {
         let mut view = lock(&self.view);
         if view.hear(peer, Report::decode(report)?, now) {
             self.wanted.notify_one();
@@ -81,18 +81,18 @@ impl Sentinel {
     }
 
     /// This node's part of SENTINEL SENTINELS, for a peer: its Sentinel port, or null.
-    pub(super) fn own_endpoint(&self) -> Reply {
+    pub(crate) fn own_endpoint(&self) -> Reply {
         Endpoint::to_reply(self.port.get().map(|(_, endpoint)| endpoint))
     }
 
     /// Whether this node has no leader or stops, so that clients should ask another.
-    pub(super) fn is_down(&self) -> bool {
+    pub(crate) fn is_down(&self) -> bool {
         lock(&self.view).is_down()
     }
 }
 
 /// Exchanges reports until the port closes. `endpoint` is that of the ordinary port.
-pub(super) async fn run(
+pub(crate) async fn run(
     context: Arc<RedisContext>,
     endpoint: Option<Endpoint>,
     stop: watch::Receiver<bool>,

@@ -11,10 +11,10 @@ use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
 use kelp_redis::{DATABASE_COUNT, Reply};
 
-use super::RedisContext;
-use super::answer::access_failure;
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::answer::access_failure;
 use crate::ports::services::backup::check_backup;
 
 /// The default and the most bits of ACL GENPASS, as in Redis.
@@ -30,12 +30,12 @@ const CLIENT_NUMBERS: &str = "age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 qbu
 
 impl RedisContext {
     /// Whether a connection without a credential has a user, by this node's table.
-    pub(super) fn is_default_open(&self) -> bool {
+    pub(crate) fn is_default_open(&self) -> bool {
         self.rights_of(Credential::Anonymous).is_ok()
     }
 
     /// The rights of a credential, by a table that is at least as new as any view taken before.
-    pub(super) fn rights_of(&self, credential: Credential) -> Result<Arc<Rights>> {
+    pub(crate) fn rights_of(&self, credential: Credential) -> Result<Arc<Rights>> {
         let table = self.port.access.table();
         let user = self.port.access.user_of(&table, &credential);
         user.map(|user| Arc::clone(&user.rights))
@@ -43,7 +43,7 @@ impl RedisContext {
     }
 
     /// Runs an ACL command other than WHOAMI.
-    pub(super) async fn acl(
+    pub(crate) async fn acl(
         &self,
         actor: Actor,
         spec: &Spec,
@@ -83,7 +83,7 @@ impl RedisContext {
     }
 
     /// Creates or changes a user.
-    pub(super) async fn set_user(
+    pub(crate) async fn set_user(
         &self,
         actor: Actor,
         name: &[u8],
@@ -98,14 +98,14 @@ impl RedisContext {
     }
 
     /// Checks a right of `actor` on the newest table, and returns that table.
-    pub(super) async fn authorize(&self, actor: Actor, action: Action) -> Result<Arc<AccessTable>> {
+    pub(crate) async fn authorize(&self, actor: Actor, action: Action) -> Result<Arc<AccessTable>> {
         let check = |rights: &Rights| rights.check(action);
         let table = self.port.access.authorize(actor, &check).await;
         table.map_err(|error| self.access_error(actor, error))
     }
 
     /// Refuses a CLIENT KILL that names an unknown user.
-    pub(super) fn check_killed_user(&self, filters: &[Bytes]) -> Result<()> {
+    pub(crate) fn check_killed_user(&self, filters: &[Bytes]) -> Result<()> {
         let table = self.port.access.table();
         let mut filters = filters.chunks_exact(2);
         match filters.find(|pair| is(&pair[0], "user") && user(&table, &pair[1]).is_none()) {
@@ -117,7 +117,7 @@ impl RedisContext {
         }
     }
 
-    pub(super) fn access_error(&self, actor: Actor, error: AccessError) -> Failure {
+    pub(crate) fn access_error(&self, actor: Actor, error: AccessError) -> Failure {
         match error {
             AccessError::Refused(refusal) => match self.rights_of(actor.credential) {
                 Ok(rights) => access_failure(&refusal, rights.user()),

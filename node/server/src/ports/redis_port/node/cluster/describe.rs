@@ -52,7 +52,7 @@ impl RedisContext {
     }
 
     /// The node that clients are sent to for a slot, as in MOVED.
-    pub(in crate::ports::redis_port) async fn address_of(&self, slot: usize) -> Option<String> {
+    pub(crate) async fn address_of(&self, slot: usize) -> Option<String> {
         self.ask_unknown_shards().await;
         let (node, endpoint, _) = self
             .slot_owners()
@@ -73,13 +73,13 @@ impl RedisContext {
     }
 
     /// Forty hexadecimal digits that survive restarts.
-    pub(in crate::ports::redis_port) fn cluster_id_of(&self, node: NodeId) -> String {
+    pub(crate) fn cluster_id_of(&self, node: NodeId) -> String {
         let digest = Sha256::digest(format!("{} {node}", self.port.cluster));
         format!("{digest:x}")[..40].to_owned()
     }
 
     /// Replaces the lines of INFO that depend on the port.
-    pub(in crate::ports::redis_port) fn with_cluster_mode(&self, info: Reply) -> Reply {
+    pub(crate) fn with_cluster_mode(&self, info: Reply) -> Reply {
         let (Reply::Verbatim(_, text), Some((address, _))) =
             (&info, self.registry().topology.own.get())
         else {

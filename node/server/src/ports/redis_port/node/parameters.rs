@@ -17,22 +17,22 @@ use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
 use kelp_wire::RespVersion;
 
-use super::RedisContext;
-use super::execute::Call;
 use crate::access::Actor;
 use crate::base::lock::lock;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Effect, Failure, Result};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::Call;
 
 /// More than there are parameters.
 const PATTERN_COUNT_MAX: usize = 128;
 
 /// The default of `slowlog-log-slower-than`, which is also the threshold of `kelp slowlog`.
-pub(super) const SLOW_MICROS: i64 = 100_000;
+pub(crate) const SLOW_MICROS: i64 = 100_000;
 
 /// An index into `NUMBERS`.
 #[derive(Clone, Copy)]
-pub(super) enum Local {
+pub(crate) enum Local {
     SlowMicros,
     SlowCountMax,
     SpikeMillis,
@@ -78,7 +78,7 @@ const TUNING: [(&str, &str); 25] = [
 ];
 
 /// The local parameters.
-pub(super) struct Parameters {
+pub(crate) struct Parameters {
     numbers: [AtomicI64; NUMBERS.len()],
     tuning: Mutex<BTreeMap<String, String>>,
 }
@@ -108,7 +108,7 @@ impl Default for Parameters {
 
 impl Parameters {
     /// -1, which turns a threshold off, becomes the largest number.
-    pub(super) fn get(&self, parameter: Local) -> u64 {
+    pub(crate) fn get(&self, parameter: Local) -> u64 {
         self.numbers[parameter as usize]
             .load(Ordering::Relaxed)
             .cast_unsigned()
@@ -116,7 +116,7 @@ impl Parameters {
 }
 
 impl RedisContext {
-    pub(super) async fn config_get(&self, patterns: &[Bytes]) -> Result<Reply> {
+    pub(crate) async fn config_get(&self, patterns: &[Bytes]) -> Result<Reply> {
         if patterns.len() > PATTERN_COUNT_MAX {
             return Err(Failure::new(format!(
                 "ERR CONFIG GET takes at most {PATTERN_COUNT_MAX} patterns"
@@ -152,7 +152,7 @@ impl RedisContext {
     }
 
     /// Checks all pairs before it applies the first.
-    pub(super) async fn config_set(
+    pub(crate) async fn config_set(
         &self,
         by: &str,
         actor: Actor,

@@ -15,7 +15,7 @@ use crate::ports::redis_port::subscriptions::Message;
 
 /// The channels of Redis Sentinel on which client libraries act. Other names with a sign, such as
 /// phone numbers, belong to applications.
-pub(in crate::ports::redis_port) const EVENT_CHANNELS: [&str; 16] = [
+pub(crate) const EVENT_CHANNELS: [&str; 16] = [
     "+switch-master",
     "+sdown",
     "-sdown",
@@ -62,7 +62,7 @@ impl Switch<'_> {
     }
 }
 
-pub(in crate::ports::redis_port) fn is_event_channel(channel: &[u8]) -> bool {
+pub(crate) fn is_event_channel(channel: &[u8]) -> bool {
     matches!(channel.first(), Some(b'+' | b'-'))
         && EVENT_CHANNELS.iter().any(|own| own.as_bytes() == channel)
 }
@@ -70,10 +70,7 @@ pub(in crate::ports::redis_port) fn is_event_channel(channel: &[u8]) -> bool {
 /// The error for PUBLISH or SPUBLISH on such a channel. The arity was checked.
 ///
 /// A script gets no error, because its replies are part of the log format. Its message is dropped.
-pub(in crate::ports::redis_port) fn event_refusal(
-    command: &Command,
-    arguments: &[Bytes],
-) -> Option<Failure> {
+pub(crate) fn event_refusal(command: &Command, arguments: &[Bytes]) -> Option<Failure> {
     let is_publish = matches!(command.route, Route::Direct(DirectCommand::Publish(_)));
     (is_publish && is_event_channel(&arguments[1])).then(|| {
         Failure::new(format!(

@@ -1,5 +1,14 @@
 //! The commands of the node that need nothing of their connection but its identity.
 
+pub(super) mod acl;
+pub(super) mod clients;
+pub(super) mod cluster;
+pub(super) mod info;
+pub(super) mod parameters;
+mod range;
+pub(super) mod saves;
+pub(super) mod sentinel;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,12 +23,12 @@ use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand};
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
-use super::clients::Client;
-use super::info::{REDIS_VERSION, human};
 use super::peers::{bytes_of, sum};
 use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Failure, Result};
+use clients::Client;
+use info::{REDIS_VERSION, human};
 
 /// One such command, which has passed the check of rights. It can run in a task of its own.
 pub(super) struct NodeCall {

@@ -20,7 +20,7 @@ use crate::observe::MemoryMetrics;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::Failure;
-pub(super) use shared_message::SharedMessage;
+pub(crate) use shared_message::SharedMessage;
 
 /// A client with this many bytes of unsent messages is closed, as in Redis.
 const INBOX_BYTES_MAX: usize = 32 << 20;
@@ -32,14 +32,14 @@ const MESSAGE_OVERHEAD_BYTES: usize = 64;
 const INBOX_COUNT_KEPT: usize = 32;
 
 #[derive(Default)]
-pub(super) struct Clients {
+pub(crate) struct Clients {
     by_id: Mutex<BTreeMap<u64, Arc<Client>>>,
-    pub(super) memory: Arc<MemoryMetrics>,
-    pub(super) monitor_count: AtomicUsize,
+    pub(crate) memory: Arc<MemoryMetrics>,
+    pub(crate) monitor_count: AtomicUsize,
 }
 
-pub(super) struct Client {
-    pub(super) id: u64,
+pub(crate) struct Client {
+    pub(crate) id: u64,
     address: SocketAddr,
     listener: SocketAddr,
     since: Monotonic,
@@ -56,9 +56,9 @@ pub(super) struct Client {
 
 /// The two ends of a connection.
 #[derive(Clone, Copy)]
-pub(super) struct Addresses {
-    pub(super) client: SocketAddr,
-    pub(super) listener: SocketAddr,
+pub(crate) struct Addresses {
+    pub(crate) client: SocketAddr,
+    pub(crate) listener: SocketAddr,
 }
 
 /// What CLIENT LIST shows.
@@ -67,31 +67,31 @@ pub(super) struct Addresses {
     clippy::struct_excessive_bools,
     reason = "each is a letter in the listing"
 )]
-pub(super) struct Details {
-    pub(super) name: String,
+pub(crate) struct Details {
+    pub(crate) name: String,
     /// Empty before a login.
-    pub(super) user: String,
-    pub(super) library: String,
-    pub(super) library_version: String,
-    pub(super) database: u8,
-    pub(super) version: RespVersion,
-    pub(super) last_command: Option<(&'static str, Monotonic)>,
+    pub(crate) user: String,
+    pub(crate) library: String,
+    pub(crate) library_version: String,
+    pub(crate) database: u8,
+    pub(crate) version: RespVersion,
+    pub(crate) last_command: Option<(&'static str, Monotonic)>,
     /// Channels, patterns and shard channels.
-    pub(super) subscriptions: [usize; 3],
-    pub(super) watched: usize,
-    pub(super) queued: Option<usize>,
+    pub(crate) subscriptions: [usize; 3],
+    pub(crate) watched: usize,
+    pub(crate) queued: Option<usize>,
     /// Set while it tracks keys; 0 if it receives the invalidations itself.
-    pub(super) redirect: Option<u64>,
-    pub(super) is_blocked: bool,
-    pub(super) is_monitor: bool,
-    pub(super) no_evict: bool,
-    pub(super) no_touch: bool,
+    pub(crate) redirect: Option<u64>,
+    pub(crate) is_blocked: bool,
+    pub(crate) is_monitor: bool,
+    pub(crate) no_evict: bool,
+    pub(crate) no_touch: bool,
     /// Ends its blocking command.
-    pub(super) interrupt: Option<oneshot::Sender<Interrupt>>,
+    pub(crate) interrupt: Option<oneshot::Sender<Interrupt>>,
 }
 
 /// How a blocking command ends early. Dropping the sender closes the connection instead.
-pub(super) enum Interrupt {
+pub(crate) enum Interrupt {
     Timeout,
     Error,
     /// Its user is gone, or has lost the right.
@@ -100,7 +100,7 @@ pub(super) enum Interrupt {
 
 impl Interrupt {
     /// The error of the command, unless it only ends as at its timeout.
-    pub(super) fn into_result(self) -> Result<(), Failure> {
+    pub(crate) fn into_result(self) -> Result<(), Failure> {
         match self {
             Self::Timeout => Ok(()),
             Self::Error => Err(Failure::of("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
@@ -110,7 +110,7 @@ impl Interrupt {
 }
 
 /// Output that answers no command.
-pub(super) enum Delivery {
+pub(crate) enum Delivery {
     Message(Arc<SharedMessage>),
     /// These tracked keys, or all, have changed at this revision.
     Invalidation(Option<Vec<Bytes>>, Revision),
@@ -131,13 +131,13 @@ impl Delivery {
 }
 
 impl Details {
-    pub(super) fn is_subscriber(&self) -> bool {
+    pub(crate) fn is_subscriber(&self) -> bool {
         self.subscriptions != [0; 3]
     }
 }
 
 impl Clients {
-    pub(super) fn add(
+    pub(crate) fn add(
         &self,
         id: u64,
         addresses: Addresses,
@@ -162,18 +162,18 @@ impl Clients {
         client
     }
 
-    pub(super) fn remove(&self, id: u64) {
+    pub(crate) fn remove(&self, id: u64) {
         lock(&self.by_id).remove(&id);
     }
 
-    pub(super) fn get(&self, id: u64) -> Option<Arc<Client>> {
+    pub(crate) fn get(&self, id: u64) -> Option<Arc<Client>> {
         lock(&self.by_id)
             .get(&id)
             .filter(|client| !client.is_killed())
             .cloned()
     }
 
-    pub(super) fn select(&self, matches: impl Fn(&Client, &Details) -> bool) -> Vec<Arc<Client>> {
+    pub(crate) fn select(&self, matches: impl Fn(&Client, &Details) -> bool) -> Vec<Arc<Client>> {
         let all = lock(&self.by_id);
         all.values()
             .filter(|client| !client.is_killed() && matches(client, &client.details()))
@@ -181,7 +181,7 @@ impl Clients {
             .collect()
     }
 
-    pub(super) fn kill_where(&self, matches: impl Fn(&Client, &Details) -> bool) -> usize {
+    pub(crate) fn kill_where(&self, matches: impl Fn(&Client, &Details) -> bool) -> usize {
         let selected = self.select(matches);
         for client in &selected {
             client.kill();
@@ -191,47 +191,47 @@ impl Clients {
 }
 
 impl Client {
-    pub(super) fn details(&self) -> MutexGuard<'_, Details> {
+    pub(crate) fn details(&self) -> MutexGuard<'_, Details> {
         lock(&self.details)
     }
 
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.mailbox.post(Completion::Wake);
     }
 
     /// Ends the input. The connection closes after its pending replies.
-    pub(super) fn quit(&self) {
+    pub(crate) fn quit(&self) {
         self.is_quitting.store(true, Ordering::Release);
     }
 
     #[inline]
-    pub(super) fn is_quitting(&self) -> bool {
+    pub(crate) fn is_quitting(&self) -> bool {
         self.is_quitting.load(Ordering::Acquire)
     }
 
     /// Closes the connection now.
-    pub(super) fn kill(&self) {
+    pub(crate) fn kill(&self) {
         self.quit();
         self.is_killed.store(true, Ordering::Release);
         self.wake();
     }
 
-    pub(super) fn is_killed(&self) -> bool {
+    pub(crate) fn is_killed(&self) -> bool {
         self.is_killed.load(Ordering::Acquire)
     }
 
     /// Records that no further reply reaches the client.
-    pub(super) fn leave(&self) {
+    pub(crate) fn leave(&self) {
         self.has_left.store(true, Ordering::SeqCst);
         self.leaving.notify_waiters();
     }
 
-    pub(super) fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.has_left.load(Ordering::SeqCst)
     }
 
     /// Resolves after [`Client::leave`].
-    pub(super) async fn left(&self) {
+    pub(crate) async fn left(&self) {
         let leaving = self.leaving.notified();
         if !self.has_left() {
             leaving.await;
@@ -239,7 +239,7 @@ impl Client {
     }
 
     /// Queues a message, or closes a client that reads too slowly.
-    pub(super) fn deliver(&self, delivery: Delivery) {
+    pub(crate) fn deliver(&self, delivery: Delivery) {
         let bytes = MESSAGE_OVERHEAD_BYTES
             + match &delivery {
                 Delivery::Message(reply) => reply.bytes(),
@@ -282,21 +282,21 @@ impl Client {
         }
     }
 
-    pub(super) fn kill_as_slow(&self) {
+    pub(crate) fn kill_as_slow(&self) {
         tracing::warn!(address = %self.address, "closing a Redis client that reads its messages too slowly");
         self.kill();
     }
 
-    pub(super) fn inbox_bytes(&self) -> usize {
+    pub(crate) fn inbox_bytes(&self) -> usize {
         lock(&self.inbox).1
     }
 
     /// The size of the next message; 0 if there is none.
-    pub(super) fn next_delivery_bytes(&self) -> usize {
+    pub(crate) fn next_delivery_bytes(&self) -> usize {
         lock(&self.inbox).0.front().map_or(0, |(_, bytes)| *bytes)
     }
 
-    pub(super) fn next_delivery(&self) -> Option<Delivery> {
+    pub(crate) fn next_delivery(&self) -> Option<Delivery> {
         let (queue, queued_bytes) = &mut *lock(&self.inbox);
         let (delivery, bytes) = queue.pop_front()?;
         if queue.is_empty() {
