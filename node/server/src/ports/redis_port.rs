@@ -83,6 +83,7 @@ use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::security::tls::{Accepted, PortTls};
+use node::acl::is_default_open;
 
 pub(crate) use commands::command_names;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
@@ -331,7 +332,7 @@ async fn accept(
             () = asked_to_stop(&mut stop) => break,
             accepted = accepting.next() => accepted,
         };
-        let is_open = tls.allows_anonymous() && context.is_default_open();
+        let is_open = tls.allows_anonymous() && is_default_open(&context);
         match context.admit(is_open).await {
             Ok(slot) => {
                 let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());

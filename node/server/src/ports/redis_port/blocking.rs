@@ -23,6 +23,7 @@ use tokio::time::Instant;
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
+use super::long_trial::answer_reserved;
 use super::node::clients::{Client, Interrupt};
 use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
@@ -33,60 +34,58 @@ use crate::ports::failure::{Failure, Result};
 pub(super) use queues::WaitQueues;
 use queues::Waiter;
 
-impl RedisContext {
-    /// Runs a blocking command. Returns `None` if `interrupt` is dropped before it takes anything.
-    pub(super) async fn block(
-        &self,
-        client: &Arc<Client>,
-        call: &Arc<Call>,
-        interrupt: oneshot::Receiver<Interrupt>,
-    ) -> Result<Option<Executed>> {
-        let (queues, started) = (&self.registry().waiting, Instant::now());
-        // Pops of lists and sorted sets block on an empty state, which shows what they wait for.
-        let on_empty = call.without_state()?;
-        let (blocked, timed_out) = loop {
-            let outcome = self.trial(call).await?;
-            let has_earlier = on_empty
-                .blocked
-                .as_ref()
-                .filter(|blocked| queues.has_waiters(call.database, &blocked.keys));
-            if let Some(blocked) = has_earlier.filter(|_| outcome.needs_log) {
-                break (blocked.clone(), None);
+/// Runs a blocking command. Returns `None` if `interrupt` is dropped before it takes anything.
+pub(super) async fn wait_for_element(
+    context: &RedisContext,
+    client: &Arc<Client>,
+    call: &Arc<Call>,
+    interrupt: oneshot::Receiver<Interrupt>,
+) -> Result<Option<Executed>> {
+    let (queues, started) = (&context.registry().waiting, Instant::now());
+    // Pops of lists and sorted sets block on an empty state, which shows what they wait for.
+    let on_empty = call.without_state()?;
+    let (blocked, timed_out) = loop {
+        let outcome = context.trial(call).await?;
+        let has_earlier = on_empty
+            .blocked
+            .as_ref()
+            .filter(|blocked| queues.has_waiters(call.database, &blocked.keys));
+        if let Some(blocked) = has_earlier.filter(|_| outcome.needs_log) {
+            break (blocked.clone(), None);
+        }
+        if outcome.needs_log {
+            let executed = context.propose_for(call, purpose(call, client)).await?;
+            if !executed.is_blocked {
+                return Ok(Some(executed));
             }
-            if outcome.needs_log {
-                let executed = self.propose_for(call, purpose(call, client)).await?;
-                if !executed.is_blocked {
-                    return Ok(Some(executed));
-                }
-            }
-            match outcome.blocked {
-                Some(blocked) => break (blocked, Some(outcome.reply)),
-                None if outcome.needs_log => {}
-                None => return Ok(Some(call.answered(&outcome.reply))),
-            }
-        };
-        let end = started + blocked.timeout.unwrap_or(WAIT_MAX).min(WAIT_MAX);
-        let (id, mut served) = queues.join(client, call, blocked);
-        client.details().is_blocked = true;
-        let ending = tokio::select! {
-            biased;
-            Ok(result) = &mut served => return result.map(Some),
-            ending = interrupt => ending.ok(),
-            () = tokio::time::sleep_until(end) => Some(Interrupt::Timeout),
-        };
-        queues.leave(id);
-        match (served.await, ending, timed_out) {
-            (Ok(result), ..) => result.map(Some),
-            (_, None, _) => Ok(None),
-            (_, Some(ending), Some(reply)) => {
-                ending.into_result().map(|()| Some(call.answered(&reply)))
-            }
-            // It never saw the keys empty, so it may not say that they were.
-            (_, Some(ending), None) => {
-                ending.into_result()?;
-                let executed = self.execute_for(call, purpose(call, client)).await;
-                executed.map(Some)
-            }
+        }
+        match outcome.blocked {
+            Some(blocked) => break (blocked, Some(outcome.reply)),
+            None if outcome.needs_log => {}
+            None => return Ok(Some(call.answered(&outcome.reply))),
+        }
+    };
+    let end = started + blocked.timeout.unwrap_or(WAIT_MAX).min(WAIT_MAX);
+    let (id, mut served) = queues.join(client, call, blocked);
+    client.details().is_blocked = true;
+    let ending = tokio::select! {
+        biased;
+        Ok(result) = &mut served => return result.map(Some),
+        ending = interrupt => ending.ok(),
+        () = tokio::time::sleep_until(end) => Some(Interrupt::Timeout),
+    };
+    queues.leave(id);
+    match (served.await, ending, timed_out) {
+        (Ok(result), ..) => result.map(Some),
+        (_, None, _) => Ok(None),
+        (_, Some(ending), Some(reply)) => {
+            ending.into_result().map(|()| Some(call.answered(&reply)))
+        }
+        // It never saw the keys empty, so it may not say that they were.
+        (_, Some(ending), None) => {
+            ending.into_result()?;
+            let executed = context.execute_for(call, purpose(call, client)).await;
+            executed.map(Some)
         }
     }
 }
@@ -127,7 +126,7 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
             queues.claim(waiter.id).then_some(())?;
             let purpose = purpose(&waiter.call, &waiter.client);
             let result = match reply {
-                Some(reply) => context.answer_reserved(&waiter.call, &reply).await,
+                Some(reply) => answer_reserved(context, &waiter.call, &reply).await,
                 None => context.propose_for(&waiter.call, purpose).await,
             };
             let (position, is_blocked) = result

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::RedisContext;
 use super::execute::{Call, Executed};
 use super::long_trial::shortage_failure;
+use super::node::acl::rights_of;
 use super::node::clients::{Client, Interrupt};
 use super::registry::WAIT_MAX;
 use crate::ports::connections::change_reader::{ChangeFailure, ChangeReader};
@@ -23,71 +24,72 @@ use crate::ports::failure::{Failure, Result};
 /// error, so its client can continue on another.
 const CONFIRM_PERIOD: Duration = Duration::from_secs(2);
 
-impl RedisContext {
-    /// Returns `None` if `interrupt` is dropped first.
-    pub(super) async fn changes(
-        &self,
-        client: &Client,
-        call: &Call,
-        interrupt: oneshot::Receiver<Interrupt>,
-    ) -> Result<Option<Executed>> {
-        let query = ChangesQuery::parse(&call.request.commands[0])?;
-        let end = Instant::now() + query.wait.min(WAIT_MAX);
-        let watched = Watched {
-            database: call.database,
-            key: query.prefix,
-            is_prefix: true,
-        };
-        // The reply then includes the writes that were acknowledged before the call.
-        let newest = self.catch_up().await?;
-        let mut reader = ChangeReader {
-            port: &self.port,
-            watched: &watched,
-            after: query.after.map_or(newest, Revision::new),
-            bytes_max: Watch::default().page_bytes_max(),
-            takes_large: true,
-        };
-        reader.check_reached().map_err(error_of)?;
-        if !query.wait.is_zero() {
-            client.details().is_blocked = true;
-            tokio::select! {
-                biased;
-                waited = self.wait_for_change(&mut reader, end) => waited?,
-                ending = interrupt => match ending {
-                    Ok(ending) => ending.into_result()?,
-                    Err(_) => return Ok(None),
-                },
-            }
+/// Returns `None` if `interrupt` is dropped first.
+pub(super) async fn changes(
+    context: &RedisContext,
+    client: &Client,
+    call: &Call,
+    interrupt: oneshot::Receiver<Interrupt>,
+) -> Result<Option<Executed>> {
+    let query = ChangesQuery::parse(&call.request.commands[0])?;
+    let end = Instant::now() + query.wait.min(WAIT_MAX);
+    let watched = Watched {
+        database: call.database,
+        key: query.prefix,
+        is_prefix: true,
+    };
+    // The reply then includes the writes that were acknowledged before the call.
+    let newest = context.catch_up().await?;
+    let mut reader = ChangeReader {
+        port: &context.port,
+        watched: &watched,
+        after: query.after.map_or(newest, Revision::new),
+        bytes_max: Watch::default().page_bytes_max(),
+        takes_large: true,
+    };
+    reader.check_reached().map_err(error_of)?;
+    if !query.wait.is_zero() {
+        client.details().is_blocked = true;
+        tokio::select! {
+            biased;
+            waited = wait_for_change(context, &mut reader, end) => waited?,
+            ending = interrupt => match ending {
+                Ok(ending) => ending.into_result()?,
+                Err(_) => return Ok(None),
+            },
         }
-        let mut share = None;
-        let (changes, through) = reader.page(&mut share).await.map_err(error_of)?;
-        // The users are published before the changes of their entry, so this sees every earlier one.
-        let rights = self.rights_of(call.credential)?;
-        let checked = rights.check_request_in(call.database, &call.request);
-        checked.map_err(|missing| missing.error(rights.user()))?;
-        let entries = Reply::Array(changes.into_iter().map(entry).collect());
-        let mut executed =
-            call.answered(&Reply::Array(vec![revision_reply(through.get()), entries]));
-        if let Some(share) = share {
-            executed.reply = share.attach(executed.reply);
-        }
-        Ok(Some(executed))
     }
+    let mut share = None;
+    let (changes, through) = reader.page(&mut share).await.map_err(error_of)?;
+    // The users are published before the changes of their entry, so this sees every earlier one.
+    let rights = rights_of(context, call.credential)?;
+    let checked = rights.check_request_in(call.database, &call.request);
+    checked.map_err(|missing| missing.error(rights.user()))?;
+    let entries = Reply::Array(changes.into_iter().map(entry).collect());
+    let mut executed = call.answered(&Reply::Array(vec![revision_reply(through.get()), entries]));
+    if let Some(share) = share {
+        executed.reply = share.attach(executed.reply);
+    }
+    Ok(Some(executed))
+}
 
-    async fn wait_for_change(&self, reader: &mut ChangeReader<'_>, end: Instant) -> Result<()> {
-        loop {
-            let left = end.saturating_duration_since(Instant::now());
-            if reader
-                .wait(left.min(CONFIRM_PERIOD))
-                .await
-                .map_err(error_of)?
-            {
-                return Ok(());
-            }
-            self.catch_up().await?;
-            if left <= CONFIRM_PERIOD {
-                return Ok(());
-            }
+async fn wait_for_change(
+    context: &RedisContext,
+    reader: &mut ChangeReader<'_>,
+    end: Instant,
+) -> Result<()> {
+    loop {
+        let left = end.saturating_duration_since(Instant::now());
+        if reader
+            .wait(left.min(CONFIRM_PERIOD))
+            .await
+            .map_err(error_of)?
+        {
+            return Ok(());
+        }
+        context.catch_up().await?;
+        if left <= CONFIRM_PERIOD {
+            return Ok(());
         }
     }
 }

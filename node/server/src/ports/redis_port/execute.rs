@@ -23,8 +23,11 @@ use kelp_redis::{
 
 use super::RedisContext;
 use super::answer::lane_failure;
-use super::long_trial::without_dropped_results;
+use super::long_trial::{within_memory, without_dropped_results};
+use super::node::acl::rights_of;
+use super::outage::in_time;
 use super::proposal::Purpose;
+use super::shard::outcome_at_owner;
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
@@ -116,8 +119,7 @@ impl RedisContext {
                 }
             }
         };
-        let view = self
-            .in_time(rounds)
+        let view = in_time(self, rounds)
             .await
             .unwrap_or(Err(LaneRefusal::LateRead));
         view.map_err(|refusal| lane_failure(refusal, &self.port))
@@ -131,7 +133,7 @@ impl RedisContext {
         command: &Command,
         arguments: &[Bytes],
     ) -> Result<UserView> {
-        let (view, rights) = (self.view().await?, self.rights_of(credential)?);
+        let (view, rights) = (self.view().await?, rights_of(self, credential)?);
         let checked = rights.check_in(database, command, arguments);
         checked.map_err(|denial| denial.error(rights.user()))?;
         check_read(&self.replica().raft, |served| {
@@ -148,7 +150,7 @@ impl RedisContext {
             .on_disk(move || Ok((view.applied()?, view.revision()?)))
             .await?;
         let waited = self.applied(applied.unwrap_or(LogIndex::new(0)));
-        let waited = self.in_time(waited).await.and_then(Result::ok);
+        let waited = in_time(self, waited).await.and_then(Result::ok);
         waited
             .map(|()| revision)
             .ok_or_else(|| lane_failure(LaneRefusal::LateRead, &self.port))
@@ -176,7 +178,7 @@ impl RedisContext {
     /// Runs a request on a view and drops its writes.
     pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
         let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
-        let rights = self.rights_of(call.credential)?;
+        let rights = rights_of(self, call.credential)?;
         let is_pop = |command: &Vec<Bytes>| {
             table::resolve(command).is_ok_and(|spec| spec.has(table::Flag::Blocking))
         };
@@ -193,7 +195,8 @@ impl RedisContext {
         let long_work_max = self.port.budget.plan().read_work_max();
         let metrics = Arc::clone(&self.metrics);
         let slot_guard = Arc::clone(self.replica().raft.slot_guard());
-        self.within_memory(
+        within_memory(
+            self,
             |outcome: &Outcome| outcome.reply.bytes(),
             move |limit| {
                 let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
@@ -275,7 +278,7 @@ impl RedisContext {
         let mut step = call.clone();
         step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
         loop {
-            let outcome = Box::pin(self.outcome_at_owner(&step, Purpose::Command)).await?;
+            let outcome = Box::pin(outcome_at_owner(self, &step, Purpose::Command)).await?;
             let executed = self.executed(outcome, Purpose::Command).await?;
             match Reply::decode(&mut executed.reply.clone()) {
                 Some(Reply::Null) => return Ok(None),

@@ -19,55 +19,57 @@ const SHORT_WORK_MAX: u64 = 12 << 20;
 
 const BUSY: &str = "this node is busy with long reads; not executed";
 
-impl RedisContext {
-    /// Runs `trial` once or twice on a thread that may block. It returns `None` over its limit.
-    pub(super) async fn within_memory<T: Send + 'static>(
-        &self,
-        reply_bytes: fn(&T) -> usize,
-        trial: impl Fn(ReadLimit) -> Result<Option<T>, StateError> + Send + Sync + 'static,
-    ) -> Result<T> {
-        let (budget, trial) = (&self.port.budget, Arc::new(trial));
-        let (first, limit) = (Arc::clone(&trial), ReadLimit::short(budget, SHORT_WORK_MAX));
-        if let Some(outcome) = self.on_disk(move || first(limit)).await? {
-            return Ok(outcome);
-        }
-        let busy = || shortage_failure(Shortage::Busy);
-        let time_max = self.outage.time_max(REPLY_TIME_MAX);
-        let permit = tokio::time::timeout(time_max, budget.long_read_permit()).await;
-        let _permit = permit
-            .map_err(|_| Failure::overloaded(BUSY))?
-            .ok_or_else(busy)?;
-        let limit = ReadLimit::long(budget);
-        let Some(outcome) = self.on_disk(move || trial(limit)).await? else {
-            budget.memory().count_refusal();
-            return Err(shortage_failure(Shortage::TooLarge));
-        };
-        let bytes = reply_bytes(&outcome);
-        if bytes > SMALL_REPLY_BYTES {
-            // The session counts the reply when it has it. This only waits until it would fit.
-            drop(budget.reserve(bytes).await.ok_or_else(busy)?);
-        }
-        Ok(outcome)
+/// Runs `trial` once or twice on a thread that may block. It returns `None` over its limit.
+pub(super) async fn within_memory<T: Send + 'static>(
+    context: &RedisContext,
+    reply_bytes: fn(&T) -> usize,
+    trial: impl Fn(ReadLimit) -> Result<Option<T>, StateError> + Send + Sync + 'static,
+) -> Result<T> {
+    let (budget, trial) = (&context.port.budget, Arc::new(trial));
+    let (first, limit) = (Arc::clone(&trial), ReadLimit::short(budget, SHORT_WORK_MAX));
+    if let Some(outcome) = context.on_disk(move || first(limit)).await? {
+        return Ok(outcome);
     }
+    let busy = || shortage_failure(Shortage::Busy);
+    let time_max = context.outage.time_max(REPLY_TIME_MAX);
+    let permit = tokio::time::timeout(time_max, budget.long_read_permit()).await;
+    let _permit = permit
+        .map_err(|_| Failure::overloaded(BUSY))?
+        .ok_or_else(busy)?;
+    let limit = ReadLimit::long(budget);
+    let Some(outcome) = context.on_disk(move || trial(limit)).await? else {
+        budget.memory().count_refusal();
+        return Err(shortage_failure(Shortage::TooLarge));
+    };
+    let bytes = reply_bytes(&outcome);
+    if bytes > SMALL_REPLY_BYTES {
+        // The session counts the reply when it has it. This only waits until it would fit.
+        drop(budget.reserve(bytes).await.ok_or_else(busy)?);
+    }
+    Ok(outcome)
+}
 
-    /// Waits for the turn of a read that may pass all keys.
-    pub(super) async fn walk_permit(&self) -> Result<SemaphorePermit<'_>> {
-        let permit = tokio::time::timeout(DEADLINE, self.port.disk_reads.walk_permit()).await;
-        permit.map_err(|_| Failure::overloaded(BUSY))
-    }
+/// Waits for the turn of a read that may pass all keys.
+pub(super) async fn walk_permit(context: &RedisContext) -> Result<SemaphorePermit<'_>> {
+    let permit = tokio::time::timeout(DEADLINE, context.port.disk_reads.walk_permit()).await;
+    permit.map_err(|_| Failure::overloaded(BUSY))
+}
 
-    /// Encodes a reply from a view once it has memory. One write may wake thousands of readers.
-    pub(super) async fn answer_reserved(&self, call: &Call, reply: &Reply) -> Result<Executed> {
-        let bytes = reply.bytes();
-        if bytes <= SMALL_REPLY_BYTES {
-            return Ok(call.answered(reply));
-        }
-        let share = self.port.budget.reserve(bytes).await;
-        let share = share.ok_or_else(|| shortage_failure(Shortage::Busy))?;
-        let mut executed = call.answered(reply);
-        executed.reply = share.attach(executed.reply);
-        Ok(executed)
+/// Encodes a reply from a view once it has memory. One write may wake thousands of readers.
+pub(super) async fn answer_reserved(
+    context: &RedisContext,
+    call: &Call,
+    reply: &Reply,
+) -> Result<Executed> {
+    let bytes = reply.bytes();
+    if bytes <= SMALL_REPLY_BYTES {
+        return Ok(call.answered(reply));
     }
+    let share = context.port.budget.reserve(bytes).await;
+    let share = share.ok_or_else(|| shortage_failure(Shortage::Busy))?;
+    let mut executed = call.answered(reply);
+    executed.reply = share.attach(executed.reply);
+    Ok(executed)
 }
 
 /// Frees what only the execution in the log will decide, because the caller holds the outcome of its

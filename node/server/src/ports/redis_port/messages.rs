@@ -11,6 +11,7 @@ use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
 use super::node::clients::Delivery;
+use super::node::cluster::topology::own_slots;
 use super::run::parts::Parts;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 
@@ -83,7 +84,7 @@ fn is_for_others(parts: &Parts, message: &Reply) -> bool {
     notified_key(message).is_some_and(|(database, key)| {
         !parts.connection.login.may_read(key)
             || database.is_some_and(|database| !parts.connection.login.may_use(database))
-            || (parts.connection.is_cluster() && !parts.context.own_slots().contains(&slot_of(key)))
+            || (parts.connection.is_cluster() && !own_slots(&parts.context).contains(&slot_of(key)))
     })
 }
 

@@ -5,7 +5,7 @@ pub(super) mod clients;
 pub(super) mod cluster;
 pub(super) mod info;
 pub(super) mod parameters;
-mod range;
+pub(super) mod range;
 pub(super) mod saves;
 pub(super) mod sentinel;
 
@@ -23,12 +23,17 @@ use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand};
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
-use super::peers::{bytes_of, sum};
+use super::peers::{ask_all, bytes_of, sum};
 use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Failure, Result};
+use acl::{acl, check_killed_user};
 use clients::Client;
-use info::{REDIS_VERSION, human};
+use cluster::describe::with_cluster_mode;
+use info::counts::reset_counters;
+use info::{REDIS_VERSION, human, info, memory_use, sentinel_info};
+use parameters::{config_get, config_set};
+use saves::{background_save, last_save};
 
 /// One such command, which has passed the check of rights. It can run in a task of its own.
 pub(super) struct NodeCall {
@@ -48,41 +53,42 @@ pub(super) struct NodeCall {
 
 impl NodeCall {
     pub(super) async fn acl(self, command: AclCommand) -> Result<Reply> {
-        self.context
-            .acl(self.actor, self.command, command, &self.arguments)
-            .await
+        acl(
+            &self.context,
+            self.actor,
+            self.command,
+            command,
+            &self.arguments,
+        )
+        .await
     }
 
     pub(super) async fn server(self, command: ServerCommand) -> Result<Reply> {
         let (context, rest) = (&self.context, self.after_subcommand());
         Ok(match command {
-            ServerCommand::Info if self.is_sentinel => context.sentinel_info(&self.arguments[1..]),
+            ServerCommand::Info if self.is_sentinel => sentinel_info(context, &self.arguments[1..]),
             ServerCommand::Info => {
-                let info = context
-                    .info(self.actor.credential, &self.arguments[1..])
-                    .await?;
+                let info = info(context, self.actor.credential, &self.arguments[1..]).await?;
                 if self.is_cluster {
-                    context.with_cluster_mode(info)
+                    with_cluster_mode(context, info)
                 } else {
                     info
                 }
             }
             ServerCommand::BackgroundSave => {
-                context
-                    .background_save(self.actor, &self.arguments[1..])
-                    .await?
+                background_save(context, self.actor, &self.arguments[1..]).await?
             }
             ServerCommand::ReplicationOptions | ServerCommand::Sync => {
                 unreachable!("they are of the connection")
             }
-            ServerCommand::ConfigGet => context.config_get(rest).await?,
-            ServerCommand::ConfigSet => context.config_set(&self.by, self.actor, rest).await?,
+            ServerCommand::ConfigGet => config_get(context, rest).await?,
+            ServerCommand::ConfigSet => config_set(context, &self.by, self.actor, rest).await?,
             ServerCommand::ConfigResetStatistics => {
                 context.statistics.reset();
-                context.reset_counters();
+                reset_counters(context);
                 Reply::ok()
             }
-            ServerCommand::LastSave => Reply::count(context.last_save()),
+            ServerCommand::LastSave => Reply::count(last_save(context)),
             ServerCommand::LatencyHistogram => context.statistics.histograms(rest),
             ServerCommand::Lolwut => Reply::text(format!(
                 "Kelp {}, for clients of Redis ver. {REDIS_VERSION}\n",
@@ -90,7 +96,7 @@ impl NodeCall {
             )),
             ServerCommand::MemoryDoctor => {
                 let [memtables, clients, data] =
-                    context.memory_use().map(|bytes| human(bytes as u64));
+                    memory_use(context).map(|bytes| human(bytes as u64));
                 Reply::text(format!(
                     "This node stores {data}. In memory it holds {memtables} of recent writes and {clients} for clients.\n"
                 ))
@@ -98,7 +104,7 @@ impl NodeCall {
             ServerCommand::MemoryStatistics => Reply::fields(
                 ["memtables.bytes", "clients.normal", "dataset.bytes"]
                     .into_iter()
-                    .zip(context.memory_use().map(Reply::count)),
+                    .zip(memory_use(context).map(Reply::count)),
             ),
             ServerCommand::ModuleList => Reply::Array(Vec::new()),
             ServerCommand::Role if self.is_sentinel => Reply::Array(vec![
@@ -115,9 +121,9 @@ impl NodeCall {
         let (client, rest) = (&self.client, self.after_subcommand());
         let is_kill = command == AllNodesCommand::ClientKill;
         if is_kill {
-            self.context.check_killed_user(rest)?;
+            check_killed_user(&self.context, rest)?;
         }
-        let answers = self.context.ask_all(client.id, &self.arguments).await?;
+        let answers = ask_all(&self.context, client.id, &self.arguments).await?;
         if is_kill || command == AllNodesCommand::ClientPause {
             let (by, command) = (&self.by, self.command.name);
             tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");

@@ -89,39 +89,37 @@ impl Outage {
     }
 }
 
-impl RedisContext {
-    /// Whether a command that has waited from `since` to `now` goes beyond its usual time.
-    pub(super) fn keeps_waiting(&self, since: Monotonic, now: Monotonic) -> bool {
-        let replica = self.replica();
-        if !self.outage.reconnects() || replica.leadership.is_lost() {
-            return false;
-        }
-        if now < since + REPLY_TIME_MAX {
-            return true;
-        }
-        let mut progress = lock(&self.outage.progress);
-        if progress.checked.is_none_or(|at| at + CHECK_INTERVAL <= now) {
-            progress.note(position_of(&replica.raft.status()), now);
-        }
-        progress.justifies_wait(since, now)
+/// Whether a command that has waited from `since` to `now` goes beyond its usual time.
+pub(super) fn keeps_waiting(context: &RedisContext, since: Monotonic, now: Monotonic) -> bool {
+    let replica = context.replica();
+    if !context.outage.reconnects() || replica.leadership.is_lost() {
+        return false;
     }
-
-    /// Resolves when a command that began at `since` has had its `usual` time and waits no longer.
-    pub(super) async fn timed_out(&self, since: Monotonic, usual: Duration) {
-        let clock = &self.port.clock;
-        tokio::time::sleep((since + usual).saturating_duration_since(clock.monotonic())).await;
-        while self.keeps_waiting(since, clock.monotonic()) {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
+    if now < since + REPLY_TIME_MAX {
+        return true;
     }
+    let mut progress = lock(&context.outage.progress);
+    if progress.checked.is_none_or(|at| at + CHECK_INTERVAL <= now) {
+        progress.note(position_of(&replica.raft.status()), now);
+    }
+    progress.justifies_wait(since, now)
+}
 
-    /// Runs a step of a command that depends on the cluster. Returns `None` if it times out.
-    pub(super) async fn in_time<T>(&self, step: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            result = step => Some(result),
-            () = self.timed_out(self.port.clock.monotonic(), REPLY_TIME_MAX) => None,
-        }
+/// Resolves when a command that began at `since` has had its `usual` time and waits no longer.
+pub(super) async fn timed_out(context: &RedisContext, since: Monotonic, usual: Duration) {
+    let clock = &context.port.clock;
+    tokio::time::sleep((since + usual).saturating_duration_since(clock.monotonic())).await;
+    while keeps_waiting(context, since, clock.monotonic()) {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Runs a step of a command that depends on the cluster. Returns `None` if it times out.
+pub(super) async fn in_time<T>(context: &RedisContext, step: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        result = step => Some(result),
+        () = timed_out(context, context.port.clock.monotonic(), REPLY_TIME_MAX) => None,
     }
 }
 

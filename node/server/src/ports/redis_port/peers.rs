@@ -27,89 +27,92 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(1);
 /// The largest command or answer, so that it fits a peer frame.
 pub(super) const BODY_BYTES_MAX: usize = 10 << 20;
 
-impl RedisContext {
-    pub(super) fn other_members(&self) -> Vec<NodeId> {
-        self.replica()
-            .raft
-            .status()
-            .members
-            .into_keys()
-            .filter(|node| *node != self.node())
-            .collect()
-    }
+pub(super) fn other_members(context: &RedisContext) -> Vec<NodeId> {
+    context
+        .replica()
+        .raft
+        .status()
+        .members
+        .into_keys()
+        .filter(|node| *node != context.node())
+        .collect()
+}
 
-    /// Like `other_members`, with the nodes of all shards.
-    pub(super) fn other_nodes(&self) -> Vec<NodeId> {
-        let nodes = all_nodes(&self.replica().raft).into_keys();
-        nodes.filter(|node| *node != self.node()).collect()
-    }
+/// Like `other_members`, with the nodes of all shards.
+pub(super) fn other_nodes(context: &RedisContext) -> Vec<NodeId> {
+    let nodes = all_nodes(&context.replica().raft).into_keys();
+    nodes.filter(|node| *node != context.node()).collect()
+}
 
-    /// `None` if the node does not answer, or runs a version without this message.
-    pub(super) async fn call(&self, node: NodeId, body: &Reply) -> Option<Reply> {
-        self.call_since(REDIS_FEATURES, node, body).await.ok()
-    }
+/// `None` if the node does not answer, or runs a version without this message.
+pub(super) async fn call_node(context: &RedisContext, node: NodeId, body: &Reply) -> Option<Reply> {
+    call_since(context, REDIS_FEATURES, node, body).await.ok()
+}
 
-    /// Like `call`, for an operation that peers know from the feature version `features` on.
-    pub(super) async fn call_since(
-        &self,
-        features: u32,
-        node: NodeId,
-        body: &Reply,
-    ) -> Result<Reply, BusError> {
-        let body = body.encode(RespVersion::V3).freeze();
-        let request = PeerRequest {
-            kind: REDIS,
-            group: self.peers.group,
-            body,
-        }
-        .encode();
-        let permit = SendPermit::for_features(features);
-        let called = self
-            .peers
-            .links
-            .call_permitted(
-                node,
-                PeerClass::Forward,
-                request,
-                CALL_TIME_MAX,
-                permit.clone(),
-            )
-            .await;
-        // A request that still waits for a connection must not arrive much later.
-        permit.withdraw();
-        let reply = PeerReply::decode(called?).ok();
-        let reply = reply.filter(|reply| reply.kind == REDIS);
-        let answer = reply.and_then(|mut reply| Reply::decode(&mut reply.body));
-        answer.ok_or_else(|| BusError::Lost("its reply is malformed".to_owned()))
+/// Like `call`, for an operation that peers know from the feature version `features` on.
+pub(super) async fn call_since(
+    context: &RedisContext,
+    features: u32,
+    node: NodeId,
+    body: &Reply,
+) -> Result<Reply, BusError> {
+    let body = body.encode(RespVersion::V3).freeze();
+    let request = PeerRequest {
+        kind: REDIS,
+        group: context.peers.group,
+        body,
     }
-
-    /// Runs [`Registry::answer`] on this node and all that are reachable, and joins their arrays.
-    pub(super) async fn ask_all(&self, sender: u64, arguments: &[Bytes]) -> Result<Vec<Reply>> {
-        let body = Reply::Array(vec![
-            Reply::simple("ask"),
-            Reply::count(sender),
-            Reply::bulks(arguments.to_vec()),
-        ]);
-        if body.bytes() > BODY_BYTES_MAX {
-            return Err(too_large());
-        }
-        let own = self.registry().answer(sender, arguments)?;
-        let others = task::join_few(
-            self.other_nodes()
-                .into_iter()
-                .map(|node| self.call(node, &body)),
+    .encode();
+    let permit = SendPermit::for_features(features);
+    let called = context
+        .peers
+        .links
+        .call_permitted(
+            node,
+            PeerClass::Forward,
+            request,
+            CALL_TIME_MAX,
+            permit.clone(),
         )
         .await;
-        let mut all = Vec::new();
-        for answer in [own].into_iter().chain(others.into_iter().flatten()) {
-            match answer {
-                Reply::Array(items) => all.extend(items),
-                Reply::Error(text) => return Err(Failure::parse(&text)),
-                other => all.push(other),
-            }
-        }
-        Ok(all)
+    // A request that still waits for a connection must not arrive much later.
+    permit.withdraw();
+    let reply = PeerReply::decode(called?).ok();
+    let reply = reply.filter(|reply| reply.kind == REDIS);
+    let answer = reply.and_then(|mut reply| Reply::decode(&mut reply.body));
+    answer.ok_or_else(|| BusError::Lost("its reply is malformed".to_owned()))
+}
+
+/// Runs [`Registry::answer`] on this node and all that are reachable, and joins their arrays.
+pub(super) async fn ask_all(
+    context: &RedisContext,
+    sender: u64,
+    arguments: &[Bytes],
+) -> Result<Vec<Reply>> {
+    let body = Reply::Array(vec![
+        Reply::simple("ask"),
+        Reply::count(sender),
+        Reply::bulks(arguments.to_vec()),
+    ]);
+    if body.bytes() > BODY_BYTES_MAX {
+        return Err(too_large());
     }
+    let own = context.registry().answer(sender, arguments)?;
+    let others = task::join_few(
+        other_nodes(context)
+            .into_iter()
+            .map(|node| call_node(context, node, &body)),
+    )
+    .await;
+    let mut all = Vec::new();
+    for answer in [own].into_iter().chain(others.into_iter().flatten()) {
+        match answer {
+            Reply::Array(items) => all.extend(items),
+            Reply::Error(text) => return Err(Failure::parse(&text)),
+            other => all.push(other),
+        }
+    }
+    Ok(all)
 }
 
 impl Registry {

@@ -26,23 +26,25 @@ pub(super) use undelivered::Undelivered;
 /// another node. An election takes under a second.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
 
-impl RedisContext {
-    /// Whether the clients that wait for a pop must be closed.
-    pub(super) fn is_isolated(&self) -> bool {
-        self.replica().leadership.leaderless_for() >= LEADERLESS_TIME_MAX
-    }
+/// Whether the clients that wait for a pop must be closed.
+pub(super) fn is_isolated(context: &RedisContext) -> bool {
+    context.replica().leadership.leaderless_for() >= LEADERLESS_TIME_MAX
+}
 
-    /// Waits for a step of a pop, however long it takes. If the node becomes isolated meanwhile,
-    /// only the client stops waiting.
-    pub(super) async fn outlast<T>(&self, client: &Client, step: impl Future<Output = T>) -> T {
-        let mut step = pin!(step);
-        while !client.is_killed() {
-            match tokio::time::timeout(CHECK_INTERVAL, &mut step).await {
-                Ok(result) => return result,
-                Err(_) if self.is_isolated() => client.kill(),
-                Err(_) => {}
-            }
+/// Waits for a step of a pop, however long it takes. If the node becomes isolated meanwhile,
+/// only the client stops waiting.
+pub(super) async fn outlast<T>(
+    context: &RedisContext,
+    client: &Client,
+    step: impl Future<Output = T>,
+) -> T {
+    let mut step = pin!(step);
+    while !client.is_killed() {
+        match tokio::time::timeout(CHECK_INTERVAL, &mut step).await {
+            Ok(result) => return result,
+            Err(_) if is_isolated(context) => client.kill(),
+            Err(_) => {}
         }
-        step.await
     }
+    step.await
 }

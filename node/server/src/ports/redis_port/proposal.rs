@@ -12,7 +12,9 @@ use super::RedisContext;
 use super::answer::{apply_failure, needs_upgrade, outcome_failure};
 use super::execute::{Call, Executed};
 use super::node::clients::Client;
-use super::outage::WAIT_TIME_MAX;
+use super::outage::{WAIT_TIME_MAX, in_time, keeps_waiting, timed_out};
+use super::pops::outlast;
+use super::shard::change_table;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::Result;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
@@ -65,7 +67,7 @@ impl RedisContext {
                 Box::pin(self.view()).await?;
             }
             if replica.raft.slot_guard().is_active() {
-                return Box::pin(self.change_table(table, call, &command, time_max)).await;
+                return Box::pin(change_table(self, table, call, &command, time_max)).await;
             }
         }
         let since = replica.clock.monotonic();
@@ -73,7 +75,7 @@ impl RedisContext {
             let outcome = self.attempt(call, &command, purpose, since, time_max);
             let (outcome, now) = (outcome.await, replica.clock.monotonic());
             let has_time =
-                || now + RETRY_PAUSE < since + time_max || self.keeps_waiting(since, now);
+                || now + RETRY_PAUSE < since + time_max || keeps_waiting(self, since, now);
             match outcome {
                 WriteOutcome::NotExecuted(WriteRefusal::Overloaded)
                 | WriteOutcome::Done {
@@ -106,10 +108,10 @@ impl RedisContext {
             // Only this node's own apply has the reply.
             let applied = self.applied(*index);
             let _applied_or_late = match purpose {
-                Purpose::Pop(client) => self.outlast(client, applied).await,
+                Purpose::Pop(client) => outlast(self, client, applied).await,
                 Purpose::Detached => applied.await,
                 Purpose::Command if self.outage.reconnects() => {
-                    self.in_time(applied).await.ok_or_else(unknown)?
+                    in_time(self, applied).await.ok_or_else(unknown)?
                 }
                 Purpose::Command => Ok(()),
             };
@@ -173,13 +175,13 @@ impl RedisContext {
                 biased;
                 outcome = write.outcome() => return outcome,
                 () = left => {}
-                () = self.timed_out(since, time_max) => {}
+                () = timed_out(self, since, time_max) => {}
             }
             write.give_up(&replica.proposer);
             write.outcome().await
         };
         match client {
-            Some(client) => self.outlast(client, outcome).await,
+            Some(client) => outlast(self, client, outcome).await,
             None => outcome.await,
         }
     }

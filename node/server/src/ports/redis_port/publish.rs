@@ -15,6 +15,7 @@ use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
+use super::peers::{call_node, other_members, other_nodes};
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
@@ -58,80 +59,81 @@ struct Stream {
     is_foreign: bool,
 }
 
-impl RedisContext {
-    /// The streams to all nodes that there are now.
-    fn streams(&self) -> MutexGuard<'_, Streams> {
-        let (mut streams, state) = (
-            lock(&self.publisher.streams),
-            self.replica().raft.shard_state(),
-        );
-        let changes = *self.replica().leadership.changes().borrow();
-        let now = (changes, state.as_ref().map(|state| state.map.version));
-        if streams.known.replace(now) != Some(now) {
-            let (mut old, members) = (std::mem::take(&mut streams.by_node), self.other_members());
-            for node in self.other_nodes() {
-                let mut stream = old.remove(&node).unwrap_or_default();
-                stream.is_foreign = !members.contains(&node)
-                    || state
-                        .as_ref()
-                        .is_some_and(|state| state.leaving.contains(&node));
-                streams.by_node.insert(node, stream);
-            }
+/// The streams to all nodes that there are now.
+fn peer_streams(context: &RedisContext) -> MutexGuard<'_, Streams> {
+    let (mut streams, state) = (
+        lock(&context.publisher.streams),
+        context.replica().raft.shard_state(),
+    );
+    let changes = *context.replica().leadership.changes().borrow();
+    let now = (changes, state.as_ref().map(|state| state.map.version));
+    if streams.known.replace(now) != Some(now) {
+        let (mut old, members) = (std::mem::take(&mut streams.by_node), other_members(context));
+        for node in other_nodes(context) {
+            let mut stream = old.remove(&node).unwrap_or_default();
+            stream.is_foreign = !members.contains(&node)
+                || state
+                    .as_ref()
+                    .is_some_and(|state| state.leaving.contains(&node));
+            streams.by_node.insert(node, stream);
         }
-        streams
     }
+    streams
+}
 
-    /// Queues the messages of an entry, such as those of scripts. It does not block.
-    pub(super) fn publish_to_other_shards(&self, events: &[Event]) {
-        if self.replica().raft.slot_guard().served().is_none() {
-            return;
-        }
-        let (mut streams, sent) = (self.streams(), self.port.clock.monotonic());
-        for event in events.iter().cloned() {
-            let Event::Message {
-                channel,
-                payload,
-                is_sharded,
-            } = event
-            else {
-                continue;
-            };
-            let message = Message {
-                channel,
-                payload,
-                is_sharded,
-                sent,
-            };
-            for stream in streams.by_node.values_mut().filter(|own| own.is_foreign) {
-                // No publisher waits for these, so a slow node gets the backlog of one that is down.
-                if stream.bytes > BACKLOG_BYTES_MAX {
-                    stream.fail();
-                }
-                stream.push(message.clone());
-            }
-        }
-        self.publisher.has_work.notify_one();
+/// Queues the messages of an entry, such as those of scripts. It does not block.
+pub(super) fn publish_to_other_shards(context: &RedisContext, events: &[Event]) {
+    if context.replica().raft.slot_guard().served().is_none() {
+        return;
     }
-
-    /// Delivers and queues a message now. The future returns the number of receivers.
-    pub(super) fn publish(&self, message: &Message) -> impl Future<Output = Reply> + use<> {
-        let streams = &mut self.streams().by_node;
-        // Under the lock, so that all nodes see one order.
-        let local = lock(&self.registry().subscriptions).deliver(message);
-        let counts: Vec<_> = streams
-            .values_mut()
-            .filter_map(|stream| stream.push(message.clone()))
-            .collect();
-        if !streams.is_empty() {
-            self.publisher.has_work.notify_one();
-        }
-        async move {
-            let mut sum = i64::try_from(local).unwrap_or(i64::MAX);
-            for count in counts {
-                sum = sum.saturating_add(count.await.unwrap_or(0));
+    let (mut streams, sent) = (peer_streams(context), context.port.clock.monotonic());
+    for event in events.iter().cloned() {
+        let Event::Message {
+            channel,
+            payload,
+            is_sharded,
+        } = event
+        else {
+            continue;
+        };
+        let message = Message {
+            channel,
+            payload,
+            is_sharded,
+            sent,
+        };
+        for stream in streams.by_node.values_mut().filter(|own| own.is_foreign) {
+            // No publisher waits for these, so a slow node gets the backlog of one that is down.
+            if stream.bytes > BACKLOG_BYTES_MAX {
+                stream.fail();
             }
-            Reply::Integer(sum)
+            stream.push(message.clone());
         }
+    }
+    context.publisher.has_work.notify_one();
+}
+
+/// Delivers and queues a message now. The future returns the number of receivers.
+pub(super) fn publish_message(
+    context: &RedisContext,
+    message: &Message,
+) -> impl Future<Output = Reply> + use<> {
+    let streams = &mut peer_streams(context).by_node;
+    // Under the lock, so that all nodes see one order.
+    let local = lock(&context.registry().subscriptions).deliver(message);
+    let counts: Vec<_> = streams
+        .values_mut()
+        .filter_map(|stream| stream.push(message.clone()))
+        .collect();
+    if !streams.is_empty() {
+        context.publisher.has_work.notify_one();
+    }
+    async move {
+        let mut sum = i64::try_from(local).unwrap_or(i64::MAX);
+        for count in counts {
+            sum = sum.saturating_add(count.await.unwrap_or(0));
+        }
+        Reply::Integer(sum)
     }
 }
 
@@ -161,7 +163,7 @@ async fn send(context: Arc<RedisContext>, node: NodeId, first: u64, batch: Reply
             .get_mut(&node)
             .map(change)
     };
-    if let Some(Reply::Array(counts)) = context.call(node, &batch).await {
+    if let Some(Reply::Array(counts)) = call_node(&context, node, &batch).await {
         update(&|stream| stream.acknowledge(first, &counts));
     } else {
         update(&Stream::fail);

@@ -20,7 +20,7 @@ use super::cursors::Cursors;
 use super::node::clients::Clients;
 use super::node::cluster::Topology;
 use super::node::sentinel::Sentinel;
-use super::publish::Received;
+use super::publish::{Received, publish_to_other_shards};
 use super::samples::Samples;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
@@ -218,7 +218,7 @@ impl ChangeListener for Registry {
 
     fn proposed(&self, events: &[Event]) {
         if let Some(port) = self.port.get().and_then(Weak::upgrade) {
-            port.publish_to_other_shards(events);
+            publish_to_other_shards(&port, events);
         }
     }
 

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use super::RedisContext;
 use super::execute::{Call, Executed};
 use super::node::clients::{Client, Interrupt};
+use super::shard::settled_owner;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit, Spread};
@@ -113,7 +114,7 @@ impl Relayed {
         }
     }
 
-    /// Like `RedisContext::block`. It returns `None` also if the serving node is lost, as a client of
+    /// Like `blocking::wait_for_element`. It returns `None` also if the serving node is lost, as a client of
     /// that node would be closed.
     pub(super) async fn block(
         mut self,
@@ -182,10 +183,7 @@ impl Relayed {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         let now = context.port.clock.monotonic();
-        let shard = match context
-            .settled_owner(self.target, Coverage::Cluster, now)
-            .await
-        {
+        let shard = match settled_owner(context, self.target, Coverage::Cluster, now).await {
             Owner::Shard(shard) => shard,
             Owner::Here => raft.group(),
             other => return Err(other.refusal(raft, self.target)),
@@ -223,7 +221,7 @@ impl Relayed {
         } else if self.is_pinned && request.is_transaction {
             Some(Ok(Reply::NullArray.encode(request.version)))
         } else {
-            let is_late = self.is_pinned || now + RETRY_PAUSE >= since + self.context.retry_time();
+            let is_late = self.is_pinned || now + RETRY_PAUSE >= since + retry_time(&self.context);
             is_late.then(|| Err(Failure::no_leader(format!("{}; not executed", broken.text))))
         }
     }
@@ -266,24 +264,22 @@ impl Unanswered {
     }
 }
 
-impl RedisContext {
-    pub(super) fn spread(&self, origin: Origin, database: u8) -> Spread {
-        let (port, retry_time) = (Arc::clone(&self.port), self.retry_time());
-        Spread {
-            port,
-            relay: Arc::clone(&self.services.relay),
-            origin,
-            database,
-            identity: None,
-            token: Mutex::default(),
-            retry_time,
-        }
+pub(super) fn spread_of(context: &RedisContext, origin: Origin, database: u8) -> Spread {
+    let (port, retry_time) = (Arc::clone(&context.port), retry_time(context));
+    Spread {
+        port,
+        relay: Arc::clone(&context.services.relay),
+        origin,
+        database,
+        identity: None,
+        token: Mutex::default(),
+        retry_time,
     }
+}
 
-    /// How long a command that no other shard has executed is sent again.
-    fn retry_time(&self) -> Duration {
-        self.outage.time_max(REPLY_TIME_MAX).min(OUTAGE_TIME_MAX)
-    }
+/// How long a command that no other shard has executed is sent again.
+fn retry_time(context: &RedisContext) -> Duration {
+    context.outage.time_max(REPLY_TIME_MAX).min(OUTAGE_TIME_MAX)
 }
 
 fn executed(reply: BytesMut) -> Executed {

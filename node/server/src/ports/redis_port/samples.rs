@@ -12,6 +12,7 @@ use kelp_redis::Reply;
 use kelp_redis::eviction::key_hash;
 
 use super::execute::Call;
+use super::peers::{ask_all, call_node};
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
@@ -38,26 +39,24 @@ impl Samples {
     }
 }
 
-impl RedisContext {
-    /// OBJECT FREQ: the uses that all nodes know of, on the scale of Redis. There a new key has 5,
-    /// and each step takes about ten more uses than the one before.
-    pub(super) async fn frequency(&self, call: &Arc<Call>) -> Result<Reply> {
-        let checked = self.trial(call).await?.reply;
-        if !matches!(checked, Reply::Integer(_)) {
-            return Ok(checked);
-        }
-        let mut question = call.request.commands[0].clone();
-        question[2] = key_hash(call.database, &question[2])
-            .to_be_bytes()
-            .to_vec()
-            .into();
-        let uses = super::peers::sum(self.ask_all(0, &question).await?.iter());
-        Ok(Reply::count(
-            5 + (1..=250)
-                .take_while(|steps| 5 * steps * (steps - 1) + steps < uses)
-                .count(),
-        ))
+/// OBJECT FREQ: the uses that all nodes know of, on the scale of Redis. There a new key has 5,
+/// and each step takes about ten more uses than the one before.
+pub(super) async fn object_frequency(context: &RedisContext, call: &Arc<Call>) -> Result<Reply> {
+    let checked = context.trial(call).await?.reply;
+    if !matches!(checked, Reply::Integer(_)) {
+        return Ok(checked);
     }
+    let mut question = call.request.commands[0].clone();
+    question[2] = key_hash(call.database, &question[2])
+        .to_be_bytes()
+        .to_vec()
+        .into();
+    let uses = super::peers::sum(ask_all(context, 0, &question).await?.iter());
+    Ok(Reply::count(
+        5 + (1..=250)
+            .take_while(|steps| 5 * steps * (steps - 1) + steps < uses)
+            .count(),
+    ))
 }
 
 impl Registry {
@@ -108,7 +107,8 @@ pub(super) async fn report(context: Arc<RedisContext>) {
             Some(leader) if leader == context.node() => drop(registry.take_samples(&report)),
             Some(leader) => {
                 let body = Reply::Array(vec![Reply::simple("used"), Reply::bulk(report)]);
-                if let Some(Reply::Integer(bytes @ 1..)) = context.call(leader, &body).await {
+                if let Some(Reply::Integer(bytes @ 1..)) = call_node(&context, leader, &body).await
+                {
                     registry
                         .usage
                         .live_bytes

@@ -25,6 +25,7 @@ use super::connection::Input;
 use super::connection::login::Login;
 use super::listener::{PortMode, ServerKind};
 use super::messages::Messages;
+use super::outage::keeps_waiting;
 use super::replies::Replies;
 use super::run::Runners;
 use super::run::parts::{Parts, TimeSlice};
@@ -315,9 +316,7 @@ impl ProtocolSession for Session {
         }
         self.runners.log.pops.check(parts, now);
         if parts.replies.slots.len() > 0
-            && !parts
-                .context
-                .keeps_waiting(parts.replies.clock.since(), now)
+            && !keeps_waiting(&parts.context, parts.replies.clock.since(), now)
             && parts.replies.clock.is_over(now)
         {
             parts.lane.give_up(now);

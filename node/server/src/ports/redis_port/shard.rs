@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::RedisContext;
 use super::execute::Call;
+use super::node::cluster::describe::address_of;
 use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::base::lock::lock;
@@ -25,127 +26,139 @@ const DECISION_TIME_MAX: Duration = Duration::from_secs(15);
 /// About the time in which a child learns of its commit.
 const CHILD_PAUSE: Duration = Duration::from_millis(20);
 
-impl RedisContext {
-    /// Waits for the decision about a split, as long as a command that arrived at `since` may.
-    pub(super) async fn owner(
-        &self,
-        target: Target,
-        coverage: Coverage,
-        since: Monotonic,
-    ) -> Owner {
-        let end = since + self.outage.time_max(REPLY_TIME_MAX).min(DECISION_TIME_MAX);
-        let left = end.saturating_duration_since(self.port.clock.monotonic());
-        let decided = timeout(left, shard::decided(&self.replica().raft, target, coverage));
-        decided.await.unwrap_or(Owner::Paused)
-    }
+/// Waits for the decision about a split, as long as a command that arrived at `since` may.
+pub(super) async fn decided_owner(
+    context: &RedisContext,
+    target: Target,
+    coverage: Coverage,
+    since: Monotonic,
+) -> Owner {
+    let end = since
+        + context
+            .outage
+            .time_max(REPLY_TIME_MAX)
+            .min(DECISION_TIME_MAX);
+    let left = end.saturating_duration_since(context.port.clock.monotonic());
+    let decided = timeout(
+        left,
+        shard::decided(&context.replica().raft, target, coverage),
+    );
+    decided.await.unwrap_or(Owner::Paused)
+}
 
-    /// Like `owner`, for a command that this shard may have refused.
-    pub(super) async fn settled_owner(
-        &self,
-        target: Target,
-        coverage: Coverage,
-        since: Monotonic,
-    ) -> Owner {
-        // The leader reports an outcome before this node has applied the suspension.
-        if Owner::of(&self.replica().raft, target, coverage) == Owner::Here {
-            let _applied_or_late = self.view().await;
-        }
-        self.owner(target, coverage, since).await
+/// Like `owner`, for a command that this shard may have refused.
+pub(super) async fn settled_owner(
+    context: &RedisContext,
+    target: Target,
+    coverage: Coverage,
+    since: Monotonic,
+) -> Owner {
+    // The leader reports an outcome before this node has applied the suspension.
+    if Owner::of(&context.replica().raft, target, coverage) == Owner::Here {
+        let _applied_or_late = context.view().await;
     }
+    decided_owner(context, target, coverage, since).await
+}
 
-    /// The error for a command that was not executed.
-    pub(super) async fn redirection(
-        &self,
-        target: Target,
-        coverage: Coverage,
-        since: Monotonic,
-    ) -> Failure {
-        match (self.settled_owner(target, coverage, since).await, target) {
-            (Owner::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
-                match self.address_of(slot.into()).await {
-                    Some(address) => Failure::new(format!("MOVED {slot} {address}")),
-                    None => Failure::no_leader(format!(
-                        "no cluster-mode port of shard {shard} is known; not executed"
-                    )),
-                }
+/// The error for a command that was not executed.
+pub(super) async fn redirection(
+    context: &RedisContext,
+    target: Target,
+    coverage: Coverage,
+    since: Monotonic,
+) -> Failure {
+    match (
+        settled_owner(context, target, coverage, since).await,
+        target,
+    ) {
+        (Owner::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
+            match address_of(context, slot.into()).await {
+                Some(address) => Failure::new(format!("MOVED {slot} {address}")),
+                None => Failure::no_leader(format!(
+                    "no cluster-mode port of shard {shard} is known; not executed"
+                )),
             }
-            (Owner::Shard(_), _) if coverage == Coverage::OwnShard => {
-                Failure::of("ERR the other databases need the ordinary Redis port")
-            }
-            (owner, _) => owner.refusal(&self.replica().raft, target),
         }
+        (Owner::Shard(_), _) if coverage == Coverage::OwnShard => {
+            Failure::of("ERR the other databases need the ordinary Redis port")
+        }
+        (owner, _) => owner.refusal(&context.replica().raft, target),
     }
+}
 
-    /// Executes a request that changes a shared table.
-    pub(super) async fn change_table(
-        &self,
-        table: SharedTable,
-        call: &Call,
-        command: &Command,
-        time_max: Duration,
-    ) -> Result<WriteOutcome> {
-        let adds = |arguments: &Vec<_>| {
-            table::resolve(arguments).is_ok_and(|spec| spec.has(Flag::DenyOom))
+/// Executes a request that changes a shared table.
+pub(super) async fn change_table(
+    context: &RedisContext,
+    table: SharedTable,
+    call: &Call,
+    command: &Command,
+    time_max: Duration,
+) -> Result<WriteOutcome> {
+    let adds =
+        |arguments: &Vec<_>| table::resolve(arguments).is_ok_and(|spec| spec.has(Flag::DenyOom));
+    let (credential, adds) = (call.credential, call.request.commands.iter().any(adds));
+    let change = TableChange {
+        table,
+        credential,
+        command,
+        adds,
+    };
+    match context
+        .replica()
+        .shards
+        .change_table(change, time_max)
+        .await
+    {
+        Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Failure::no_leader(
+            "no leader of shard 0 took the change; not executed",
+        )),
+        Ok(outcome) => Ok(outcome),
+        Err(ShardError::Refused(text)) => Err(Failure::new(format!("ERR {text}"))),
+        Err(ShardError::Unavailable(text)) => {
+            Err(Failure::unavailable(format!("{text}; not executed")))
+        }
+        Err(ShardError::Unconfirmed(text)) => Err(Failure::executed(text)),
+        Err(ShardError::Unknown(text)) => Err(Failure::unknown(text)),
+    }
+}
+
+/// Like `outcome_of`, in the shard that has the keys by then. It is for a step that completes an
+/// earlier one, which no client could repeat. The reply must be short.
+pub(super) async fn outcome_at_owner(
+    context: &RedisContext,
+    call: &Call,
+    purpose: Purpose<'_>,
+) -> Result<WriteOutcome> {
+    let (raft, end) = (&context.replica().raft, Instant::now() + DECISION_TIME_MAX);
+    while Instant::now() < end {
+        let outcome = context.outcome_of(call, purpose).await?;
+        let (Some(target), WriteOutcome::Done { index, .. }) =
+            (shard::unserved(&outcome), &outcome)
+        else {
+            return Ok(outcome);
         };
-        let (credential, adds) = (call.credential, call.request.commands.iter().any(adds));
-        let change = TableChange {
-            table,
-            credential,
-            command,
-            adds,
+        let decided = async {
+            context.applied(*index).await.ok()?;
+            Some(shard::decided(raft, target, Coverage::Cluster).await)
         };
-        match self.replica().shards.change_table(change, time_max).await {
-            Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Failure::no_leader(
-                "no leader of shard 0 took the change; not executed",
-            )),
-            Ok(outcome) => Ok(outcome),
-            Err(ShardError::Refused(text)) => Err(Failure::new(format!("ERR {text}"))),
-            Err(ShardError::Unavailable(text)) => {
-                Err(Failure::unavailable(format!("{text}; not executed")))
-            }
-            Err(ShardError::Unconfirmed(text)) => Err(Failure::executed(text)),
-            Err(ShardError::Unknown(text)) => Err(Failure::unknown(text)),
-        }
-    }
-
-    /// Like `outcome_of`, in the shard that has the keys by then. It is for a step that completes an
-    /// earlier one, which no client could repeat. The reply must be short.
-    pub(super) async fn outcome_at_owner(
-        &self,
-        call: &Call,
-        purpose: Purpose<'_>,
-    ) -> Result<WriteOutcome> {
-        let (raft, end) = (&self.replica().raft, Instant::now() + DECISION_TIME_MAX);
-        while Instant::now() < end {
-            let outcome = self.outcome_of(call, purpose).await?;
-            let (Some(target), WriteOutcome::Done { index, .. }) =
-                (shard::unserved(&outcome), &outcome)
-            else {
-                return Ok(outcome);
-            };
-            let decided = async {
-                self.applied(*index).await.ok()?;
-                Some(shard::decided(raft, target, Coverage::Cluster).await)
-            };
-            match timeout_at(end, decided).await {
-                Ok(Some(Owner::Here)) => {}
-                Ok(Some(Owner::Shard(owner))) => {
-                    let (request, time_max) = call.encode(raft)?;
-                    let command = Operation::Redis { request }.command(call.database);
-                    let shards = &self.replica().shards;
-                    let outcome = shards
-                        .execute_in(owner, call.credential, &command, time_max)
-                        .await;
-                    if shard::unserved(&outcome).is_none() {
-                        return Ok(outcome);
-                    }
-                    sleep(CHILD_PAUSE).await;
+        match timeout_at(end, decided).await {
+            Ok(Some(Owner::Here)) => {}
+            Ok(Some(Owner::Shard(owner))) => {
+                let (request, time_max) = call.encode(raft)?;
+                let command = Operation::Redis { request }.command(call.database);
+                let shards = &context.replica().shards;
+                let outcome = shards
+                    .execute_in(owner, call.credential, &command, time_max)
+                    .await;
+                if shard::unserved(&outcome).is_none() {
+                    return Ok(outcome);
                 }
-                _ => break,
+                sleep(CHILD_PAUSE).await;
             }
+            _ => break,
         }
-        Ok(WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed))
     }
+    Ok(WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed))
 }
 
 /// Wakes blocked clients and invalidates tracked keys when slots leave this shard: their next

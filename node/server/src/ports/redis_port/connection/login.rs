@@ -12,6 +12,7 @@ use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::access_failure;
 use crate::ports::redis_port::node::clients::Client;
+use crate::ports::redis_port::outage::keeps_waiting;
 
 /// Invariants:
 /// - The slot is taken with the first user, and kept when that user changes or is lost.
@@ -86,7 +87,7 @@ impl Login {
         }
         let now = now();
         let since = since.unwrap_or(now);
-        let waits = context.keeps_waiting(since, now);
+        let waits = keeps_waiting(context, since, now);
         if waits {
             self.unconfirmed_since = Some(since);
             self.gate.input_came();

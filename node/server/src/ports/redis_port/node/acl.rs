@@ -28,147 +28,150 @@ const LOG_COUNT: usize = 10;
 const CLIENT_NUMBERS: &str = "age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 \
                               argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0";
 
-impl RedisContext {
-    /// Whether a connection without a credential has a user, by this node's table.
-    pub(crate) fn is_default_open(&self) -> bool {
-        self.rights_of(Credential::Anonymous).is_ok()
-    }
+/// Whether a connection without a credential has a user, by this node's table.
+pub(crate) fn is_default_open(context: &RedisContext) -> bool {
+    rights_of(context, Credential::Anonymous).is_ok()
+}
 
-    /// The rights of a credential, by a table that is at least as new as any view taken before.
-    pub(crate) fn rights_of(&self, credential: Credential) -> Result<Arc<Rights>> {
-        let table = self.port.access.table();
-        let user = self.port.access.user_of(&table, &credential);
-        user.map(|user| Arc::clone(&user.rights))
-            .ok_or(Failure::NO_LOGIN)
-    }
+/// The rights of a credential, by a table that is at least as new as any view taken before.
+pub(crate) fn rights_of(context: &RedisContext, credential: Credential) -> Result<Arc<Rights>> {
+    let table = context.port.access.table();
+    let user = context.port.access.user_of(&table, &credential);
+    user.map(|user| Arc::clone(&user.rights))
+        .ok_or(Failure::NO_LOGIN)
+}
 
-    /// Runs an ACL command other than WHOAMI.
-    pub(crate) async fn acl(
-        &self,
-        actor: Actor,
-        spec: &Spec,
-        command: AclCommand,
-        arguments: &[Bytes],
-    ) -> Result<Reply> {
-        let rest = &arguments[2..];
-        let check = |rights: &Rights| rights.check_command(spec, arguments);
-        let table = async || {
-            let table = self.port.access.authorize(actor, &check).await;
-            table.map_err(|error| self.access_error(actor, error))
-        };
-        Ok(match command {
-            AclCommand::Help => table::find(b"acl").map_or(Reply::Null, table::help_of),
-            AclCommand::Categories => categories(rest.first())?,
-            AclCommand::GeneratePassword => self.generate_password(rest.first())?,
-            AclCommand::Log => self.refusals(rest.first())?,
-            AclCommand::SetUser => self.set_user(actor, &rest[0], &rest[1..]).await?,
-            AclCommand::DeleteUser => {
-                let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
-                let names: Vec<_> = names.map(str::to_owned).collect();
-                let count = self.port.access.delete_users(actor, &names).await;
-                Reply::count(count.map_err(|error| self.access_error(actor, error))?)
-            }
-            AclCommand::Users => {
-                Reply::bulks(table().await?.users().map(|user| bytes(user.name())))
-            }
-            AclCommand::List => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
-            AclCommand::GetUser => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
-            AclCommand::DryRun => dry_run(&*table().await?, &rest[0], &rest[1..])?,
-            AclCommand::File => {
-                return Err(Failure::of(
-                    "ERR Kelp has no ACL file: each change of a user is replicated and durable",
-                ));
-            }
-        })
-    }
-
-    /// Creates or changes a user.
-    pub(crate) async fn set_user(
-        &self,
-        actor: Actor,
-        name: &[u8],
-        rules: &[Bytes],
-    ) -> Result<Reply> {
-        let edit =
-            UserEdit::parse(name, rules).map_err(|text| Failure::new(format!("ERR {text}")))?;
-        let check = |rights: &Rights| rights.check(Action::SetUser);
-        let edited = self.port.access.edit_user(actor, &check, &edit, None).await;
-        edited.map_err(|error| self.access_error(actor, error))?;
-        Ok(Reply::ok())
-    }
-
-    /// Checks a right of `actor` on the newest table, and returns that table.
-    pub(crate) async fn authorize(&self, actor: Actor, action: Action) -> Result<Arc<AccessTable>> {
-        let check = |rights: &Rights| rights.check(action);
-        let table = self.port.access.authorize(actor, &check).await;
-        table.map_err(|error| self.access_error(actor, error))
-    }
-
-    /// Refuses a CLIENT KILL that names an unknown user.
-    pub(crate) fn check_killed_user(&self, filters: &[Bytes]) -> Result<()> {
-        let table = self.port.access.table();
-        let mut filters = filters.chunks_exact(2);
-        match filters.find(|pair| is(&pair[0], "user") && user(&table, &pair[1]).is_none()) {
-            Some(pair) => Err(Failure::new(format!(
-                "ERR No such user '{}'",
-                shown(&pair[1])
-            ))),
-            None => Ok(()),
+/// Runs an ACL command other than WHOAMI.
+pub(crate) async fn acl(
+    context: &RedisContext,
+    actor: Actor,
+    spec: &Spec,
+    command: AclCommand,
+    arguments: &[Bytes],
+) -> Result<Reply> {
+    let rest = &arguments[2..];
+    let check = |rights: &Rights| rights.check_command(spec, arguments);
+    let table = async || {
+        let table = context.port.access.authorize(actor, &check).await;
+        table.map_err(|error| access_error(context, actor, error))
+    };
+    Ok(match command {
+        AclCommand::Help => table::find(b"acl").map_or(Reply::Null, table::help_of),
+        AclCommand::Categories => categories(rest.first())?,
+        AclCommand::GeneratePassword => generate_password(context, rest.first())?,
+        AclCommand::Log => logged_refusals(context, rest.first())?,
+        AclCommand::SetUser => set_user(context, actor, &rest[0], &rest[1..]).await?,
+        AclCommand::DeleteUser => {
+            let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
+            let names: Vec<_> = names.map(str::to_owned).collect();
+            let count = context.port.access.delete_users(actor, &names).await;
+            Reply::count(count.map_err(|error| access_error(context, actor, error))?)
         }
-    }
-
-    pub(crate) fn access_error(&self, actor: Actor, error: AccessError) -> Failure {
-        match error {
-            AccessError::Refused(refusal) => match self.rights_of(actor.credential) {
-                Ok(rights) => access_failure(&refusal, rights.user()),
-                Err(no_login) => no_login,
-            },
-            AccessError::Invalid(text) => Failure::new(format!("ERR {text}")),
-            AccessError::Unavailable(text) => Failure::unavailable(format!("{text}; not executed")),
-            AccessError::Unconfirmed(text) => Failure::unknown(text),
-            AccessError::Unknown => Failure::unknown(
-                "no leader has confirmed the change of the users; it may or may not be executed",
-            ),
+        AclCommand::Users => Reply::bulks(table().await?.users().map(|user| bytes(user.name()))),
+        AclCommand::List => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
+        AclCommand::GetUser => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
+        AclCommand::DryRun => dry_run(&*table().await?, &rest[0], &rest[1..])?,
+        AclCommand::File => {
+            return Err(Failure::of(
+                "ERR Kelp has no ACL file: each change of a user is replicated and durable",
+            ));
         }
-    }
+    })
+}
 
-    fn generate_password(&self, bits: Option<&Bytes>) -> Result<Reply> {
-        let bits = match bits
-            .map(|bits| integer(bits))
-            .transpose()?
-            .map(usize::try_from)
-        {
-            None => PASSWORD_BITS,
-            Some(Ok(bits @ 1..=PASSWORD_BITS_MAX)) => bits,
-            Some(_) => {
-                return Err(Failure::new(format!(
-                    "ERR ACL GENPASS argument must be the number of bits for the output password, \
-                     a positive number up to {PASSWORD_BITS_MAX}"
-                )));
-            }
-        };
-        let random = self.port.access.random::<{ PASSWORD_BITS_MAX / 4 }>();
-        let digits = random[..bits.div_ceil(4)].iter();
-        let digits = digits.map(|byte| b"0123456789abcdef"[usize::from(byte & 0xF)]);
-        Ok(Reply::bulk(digits.collect::<Vec<_>>()))
-    }
+/// Creates or changes a user.
+pub(crate) async fn set_user(
+    context: &RedisContext,
+    actor: Actor,
+    name: &[u8],
+    rules: &[Bytes],
+) -> Result<Reply> {
+    let edit = UserEdit::parse(name, rules).map_err(|text| Failure::new(format!("ERR {text}")))?;
+    let check = |rights: &Rights| rights.check(Action::SetUser);
+    let edited = context
+        .port
+        .access
+        .edit_user(actor, &check, &edit, None)
+        .await;
+    edited.map_err(|error| access_error(context, actor, error))?;
+    Ok(Reply::ok())
+}
 
-    fn refusals(&self, option: Option<&Bytes>) -> Result<Reply> {
-        let log = self.port.access.refusals();
-        let count = match option {
-            None => LOG_COUNT,
-            Some(word) if is(word, "reset") => {
-                log.clear();
-                return Ok(Reply::ok());
-            }
-            Some(count) => usize::try_from(integer(count)?).unwrap_or(0),
-        };
-        let (entries, now) = (log.newest(count), self.port.clock.wall().get());
-        let entries = entries
-            .into_iter()
-            .map(|entry| describe_refusal(entry, now));
-        Ok(Reply::Array(entries.collect()))
+/// Checks a right of `actor` on the newest table, and returns that table.
+pub(crate) async fn authorize(
+    context: &RedisContext,
+    actor: Actor,
+    action: Action,
+) -> Result<Arc<AccessTable>> {
+    let check = |rights: &Rights| rights.check(action);
+    let table = context.port.access.authorize(actor, &check).await;
+    table.map_err(|error| access_error(context, actor, error))
+}
+
+/// Refuses a CLIENT KILL that names an unknown user.
+pub(crate) fn check_killed_user(context: &RedisContext, filters: &[Bytes]) -> Result<()> {
+    let table = context.port.access.table();
+    let mut filters = filters.chunks_exact(2);
+    match filters.find(|pair| is(&pair[0], "user") && user(&table, &pair[1]).is_none()) {
+        Some(pair) => Err(Failure::new(format!(
+            "ERR No such user '{}'",
+            shown(&pair[1])
+        ))),
+        None => Ok(()),
     }
+}
+
+pub(crate) fn access_error(context: &RedisContext, actor: Actor, error: AccessError) -> Failure {
+    match error {
+        AccessError::Refused(refusal) => match rights_of(context, actor.credential) {
+            Ok(rights) => access_failure(&refusal, rights.user()),
+            Err(no_login) => no_login,
+        },
+        AccessError::Invalid(text) => Failure::new(format!("ERR {text}")),
+        AccessError::Unavailable(text) => Failure::unavailable(format!("{text}; not executed")),
+        AccessError::Unconfirmed(text) => Failure::unknown(text),
+        AccessError::Unknown => Failure::unknown(
+            "no leader has confirmed the change of the users; it may or may not be executed",
+        ),
+    }
+}
+
+fn generate_password(context: &RedisContext, bits: Option<&Bytes>) -> Result<Reply> {
+    let bits = match bits
+        .map(|bits| integer(bits))
+        .transpose()?
+        .map(usize::try_from)
+    {
+        None => PASSWORD_BITS,
+        Some(Ok(bits @ 1..=PASSWORD_BITS_MAX)) => bits,
+        Some(_) => {
+            return Err(Failure::new(format!(
+                "ERR ACL GENPASS argument must be the number of bits for the output password, \
+                 a positive number up to {PASSWORD_BITS_MAX}"
+            )));
+        }
+    };
+    let random = context.port.access.random::<{ PASSWORD_BITS_MAX / 4 }>();
+    let digits = random[..bits.div_ceil(4)].iter();
+    let digits = digits.map(|byte| b"0123456789abcdef"[usize::from(byte & 0xF)]);
+    Ok(Reply::bulk(digits.collect::<Vec<_>>()))
+}
+
+fn logged_refusals(context: &RedisContext, option: Option<&Bytes>) -> Result<Reply> {
+    let log = context.port.access.refusals();
+    let count = match option {
+        None => LOG_COUNT,
+        Some(word) if is(word, "reset") => {
+            log.clear();
+            return Ok(Reply::ok());
+        }
+        Some(count) => usize::try_from(integer(count)?).unwrap_or(0),
+    };
+    let (entries, now) = (log.newest(count), context.port.clock.wall().get());
+    let entries = entries
+        .into_iter()
+        .map(|entry| describe_refusal(entry, now));
+    Ok(Reply::Array(entries.collect()))
 }
 
 fn categories(name: Option<&Bytes>) -> Result<Reply> {

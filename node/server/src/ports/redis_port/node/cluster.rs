@@ -3,8 +3,8 @@
 //! Every node holds all keys of its shard. Within that, slots only spread the clients' requests, and
 //! divide the listings that clients request from every node.
 
-mod describe;
-mod topology;
+pub(crate) mod describe;
+pub(crate) mod topology;
 
 use std::ops::Range;
 
@@ -20,7 +20,10 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::UserView;
 use crate::ports::redis_port::key_count::KeyCount;
+use crate::ports::redis_port::long_trial::{walk_permit, within_memory};
 use crate::ports::redis_port::read::{keys, records};
+use describe::{cluster_id_of, cluster_info, cluster_nodes, cluster_shards, cluster_slots};
+use topology::{own_slots, served_slots};
 
 pub(crate) use topology::{Topology, follow_peers};
 
@@ -41,25 +44,25 @@ impl NodeCall {
         match command {
             ClusterCommand::NoEffect => Ok(Reply::ok()),
             ClusterCommand::KeySlot => Ok(Reply::count(slot_of(&arguments[2]))),
-            ClusterCommand::MyId => Ok(Reply::bulk(context.cluster_id_of(context.node()))),
+            ClusterCommand::MyId => Ok(Reply::bulk(cluster_id_of(context, context.node()))),
             ClusterCommand::CountKeysInSlot => match usize::try_from(integer(&arguments[2])?) {
                 Ok(slot @ ..SLOT_COUNT) => {
-                    context.count_keys(self.view().await?, slot..slot + 1).await
+                    count_keys(context, self.view().await?, slot..slot + 1).await
                 }
                 _ => Err(Failure::of("ERR Invalid slot")),
             },
             ClusterCommand::GetKeysInSlot => {
                 match [integer(&arguments[2])?, integer(&arguments[3])?].map(usize::try_from) {
                     [Ok(slot @ ..SLOT_COUNT), Ok(count)] => {
-                        context.keys_in_slot(self.view().await?, slot, count).await
+                        keys_in_slot(context, self.view().await?, slot, count).await
                     }
                     _ => Err(Failure::of("ERR Invalid slot or number of keys")),
                 }
             }
-            ClusterCommand::Info => Ok(context.cluster_info().await),
-            ClusterCommand::Nodes => context.cluster_nodes().await,
-            ClusterCommand::Shards => context.cluster_shards().await,
-            ClusterCommand::Slots => context.cluster_slots().await,
+            ClusterCommand::Info => Ok(cluster_info(context).await),
+            ClusterCommand::Nodes => cluster_nodes(context).await,
+            ClusterCommand::Shards => cluster_shards(context).await,
+            ClusterCommand::Slots => cluster_slots(context).await,
         }
     }
 
@@ -67,10 +70,10 @@ impl NodeCall {
     pub(crate) async fn own_keys(self) -> Result<Reply> {
         let UserView { view, rights } = self.view().await?;
         let pattern = Glob::new(&self.arguments[1]);
-        let slots = self.context.own_slots();
+        let slots = own_slots(&self.context);
         let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
-        let _permit = self.context.walk_permit().await?;
-        self.context.within_memory(Reply::bytes, filter).await
+        let _permit = walk_permit(&self.context).await?;
+        within_memory(&self.context, Reply::bytes, filter).await
     }
 
     /// DBSIZE, within the slots of this node.
@@ -78,7 +81,7 @@ impl NodeCall {
         let UserView { view, rights } = self.view().await?;
         let context = &self.context;
         let count = KeyCount::new(&context.replica().raft, view, rights, 0)
-            .within_slots(context.own_slots());
+            .within_slots(own_slots(context));
         context.on_disk(move || count.run()).await.map(Reply::count)
     }
 
@@ -90,59 +93,57 @@ impl NodeCall {
     }
 }
 
-impl RedisContext {
-    /// This is an estimate in a large database.
-    async fn count_keys(
-        &self,
-        UserView { view, rights }: UserView,
-        slots: Range<usize>,
-    ) -> Result<Reply> {
-        if !self.served_slots().contains(&slots.start) {
-            return Ok(Reply::Integer(0));
-        }
-        let estimate = self.replica().raft.counts().estimate_keys(0);
-        let count = move || {
-            let mut count = 0_usize;
-            for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
-                if seen == SIZE_EXACT_MAX && rights.allow_all_keys(KeyAccess::Read) {
-                    let all = usize::try_from(estimate).unwrap_or(usize::MAX).max(seen);
-                    return Ok(count.saturating_mul(all) / seen);
-                }
-                count += usize::from(slots.contains(&slot_of(&found?.0)));
-            }
-            Ok(count)
-        };
-        let _permit = self.walk_permit().await?;
-        self.on_disk(count).await.map(Reply::count)
+/// This is an estimate in a large database.
+async fn count_keys(
+    context: &RedisContext,
+    UserView { view, rights }: UserView,
+    slots: Range<usize>,
+) -> Result<Reply> {
+    if !served_slots(context).contains(&slots.start) {
+        return Ok(Reply::Integer(0));
     }
+    let estimate = context.replica().raft.counts().estimate_keys(0);
+    let count = move || {
+        let mut count = 0_usize;
+        for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
+            if seen == SIZE_EXACT_MAX && rights.allow_all_keys(KeyAccess::Read) {
+                let all = usize::try_from(estimate).unwrap_or(usize::MAX).max(seen);
+                return Ok(count.saturating_mul(all) / seen);
+            }
+            count += usize::from(slots.contains(&slot_of(&found?.0)));
+        }
+        Ok(count)
+    };
+    let _permit = walk_permit(context).await?;
+    context.on_disk(count).await.map(Reply::count)
+}
 
-    async fn keys_in_slot(
-        &self,
-        UserView { view, rights }: UserView,
-        slot: usize,
-        count_max: usize,
-    ) -> Result<Reply> {
-        if !self.served_slots().contains(&slot) {
-            return Ok(Reply::Array(Vec::new()));
-        }
-        let list = move || {
-            let (mut keys, mut bytes) = (Vec::new(), 0);
-            for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
-                let (key, _) = found?;
-                if keys.len() == count_max {
-                    break;
-                } else if seen == SIZE_EXACT_MAX || bytes > LISTED_BYTES_MAX {
-                    return Ok(None);
-                } else if slot_of(&key) == slot {
-                    bytes += key.len();
-                    keys.push(Bytes::copy_from_slice(&key));
-                }
-            }
-            Ok(Some(Reply::bulks(keys)))
-        };
-        let _permit = self.walk_permit().await?;
-        self.on_disk(list).await?.ok_or(Failure::of(
-            "ERR the command reads too many keys; ask for fewer, or use SCAN",
-        ))
+async fn keys_in_slot(
+    context: &RedisContext,
+    UserView { view, rights }: UserView,
+    slot: usize,
+    count_max: usize,
+) -> Result<Reply> {
+    if !served_slots(context).contains(&slot) {
+        return Ok(Reply::Array(Vec::new()));
     }
+    let list = move || {
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
+            let (key, _) = found?;
+            if keys.len() == count_max {
+                break;
+            } else if seen == SIZE_EXACT_MAX || bytes > LISTED_BYTES_MAX {
+                return Ok(None);
+            } else if slot_of(&key) == slot {
+                bytes += key.len();
+                keys.push(Bytes::copy_from_slice(&key));
+            }
+        }
+        Ok(Some(Reply::bulks(keys)))
+    };
+    let _permit = walk_permit(context).await?;
+    context.on_disk(list).await?.ok_or(Failure::of(
+        "ERR the command reads too many keys; ask for fewer, or use SCAN",
+    ))
 }

@@ -1,6 +1,6 @@
 //! INFO and MEMORY. They use only this node's state, so they work without a leader.
 
-mod counts;
+pub(crate) mod counts;
 mod process;
 
 use std::net::SocketAddr;
@@ -13,9 +13,12 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 use sha2::{Digest, Sha256};
 
+use super::acl::rights_of;
+use super::saves::{backup_status, last_save};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use counts::{counter_lines, keyspace_lines, known_estimate, rate_lines, wait_for_estimate};
 
 pub(crate) use counts::{InfoCounts, sample_rates};
 
@@ -65,63 +68,65 @@ const SENTINEL_SECTIONS: [Section; 5] = [
     ("Clients", clients),
     ("Stats", stats),
     ("CPU", |_| process::cpu()),
-    ("Sentinel", RedisContext::sentinel_lines),
+    ("Sentinel", super::sentinel::commands::sentinel_lines),
 ];
 
-impl RedisContext {
-    /// The named sections, or the default ones. Unknown names are ignored.
-    pub(crate) async fn info(&self, credential: Credential, names: &[Bytes]) -> Result<Reply> {
-        let wants = |title: &str| is_selected(title, names);
-        if wants("Memory") || wants("Keyspace") {
-            self.wait_for_estimate().await;
-        }
-        let mut sections = self.texts_of(&SECTIONS, names);
-        if wants("Keyspace") {
-            let rights = self.rights_of(credential)?;
-            sections.push(section_text("Keyspace", &self.keyspace_lines(&rights)));
-        }
-        Ok(Reply::text(sections.join("\r\n")))
+/// The named sections, or the default ones. Unknown names are ignored.
+pub(crate) async fn info(
+    context: &RedisContext,
+    credential: Credential,
+    names: &[Bytes],
+) -> Result<Reply> {
+    let wants = |title: &str| is_selected(title, names);
+    if wants("Memory") || wants("Keyspace") {
+        wait_for_estimate(context).await;
     }
+    let mut sections = texts_of(context, &SECTIONS, names);
+    if wants("Keyspace") {
+        let rights = rights_of(context, credential)?;
+        sections.push(section_text("Keyspace", &keyspace_lines(context, &rights)));
+    }
+    Ok(Reply::text(sections.join("\r\n")))
+}
 
-    /// Like `info`, on the Sentinel port.
-    pub(crate) fn sentinel_info(&self, names: &[Bytes]) -> Reply {
-        Reply::text(self.texts_of(&SENTINEL_SECTIONS, names).join("\r\n"))
-    }
+/// Like `info`, on the Sentinel port.
+pub(crate) fn sentinel_info(context: &RedisContext, names: &[Bytes]) -> Reply {
+    Reply::text(texts_of(context, &SENTINEL_SECTIONS, names).join("\r\n"))
+}
 
-    fn texts_of(&self, sections: &[Section], names: &[Bytes]) -> Vec<String> {
-        sections
-            .iter()
-            .filter(|(title, _)| is_selected(title, names))
-            .map(|(title, lines)| section_text(title, &lines(self)))
-            .collect()
-    }
+fn texts_of(context: &RedisContext, sections: &[Section], names: &[Bytes]) -> Vec<String> {
+    sections
+        .iter()
+        .filter(|(title, _)| is_selected(title, names))
+        .map(|(title, lines)| section_text(title, &lines(context)))
+        .collect()
+}
 
-    /// The live bytes. Until the node has read its state, the size of the engine's data stands in.
-    fn data_bytes(&self) -> usize {
-        let estimate = self.estimate();
-        let mut bytes = estimate.bytes;
-        if !estimate.is_complete {
-            let metrics = self.database.metrics();
-            let on_disk: u64 = metrics.level_bytes.iter().sum();
-            bytes = bytes.max(on_disk + metrics.memtable_bytes as u64);
-        }
-        usize::try_from(bytes).unwrap_or(usize::MAX)
+/// The live bytes. Until the node has read its state, the size of the engine's data stands in.
+fn data_bytes(context: &RedisContext) -> usize {
+    let estimate = known_estimate(context);
+    let mut bytes = estimate.bytes;
+    if !estimate.is_complete {
+        let metrics = context.database.metrics();
+        let on_disk: u64 = metrics.level_bytes.iter().sum();
+        bytes = bytes.max(on_disk + metrics.memtable_bytes as u64);
     }
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}
 
-    /// The bytes of memtables, of client buffers, and of all data.
-    pub(crate) fn memory_use(&self) -> [usize; 3] {
-        let held = self
-            .port
-            .slots
-            .metrics()
-            .held_bytes()
-            .load(Ordering::Relaxed);
-        [
-            self.database.metrics().memtable_bytes,
-            held,
-            self.data_bytes(),
-        ]
-    }
+/// The bytes of memtables, of client buffers, and of all data.
+pub(crate) fn memory_use(context: &RedisContext) -> [usize; 3] {
+    let held = context
+        .port
+        .slots
+        .metrics()
+        .held_bytes()
+        .load(Ordering::Relaxed);
+    [
+        context.database.metrics().memtable_bytes,
+        held,
+        data_bytes(context),
+    ]
 }
 
 fn is_selected(title: &str, names: &[Bytes]) -> bool {
@@ -190,7 +195,7 @@ fn clients(context: &RedisContext) -> Vec<String> {
 }
 
 fn memory(context: &RedisContext) -> Vec<String> {
-    let [_, clients, data] = context.memory_use();
+    let [_, clients, data] = memory_use(context);
     let settings = context.replica().raft.redis_settings().unwrap_or_default();
     let measured = context.registry().usage.live_bytes.load(Ordering::Relaxed);
     let mut lines = lines!(
@@ -216,14 +221,14 @@ fn memory(context: &RedisContext) -> Vec<String> {
 fn persistence(context: &RedisContext) -> Vec<String> {
     // A client that sees this waits and asks again.
     let loading = u8::from(context.replica().leadership.route().is_none());
-    let backups = context.backups().unwrap_or_default();
+    let backups = backup_status(context).unwrap_or_default();
     lines!(
         loading: loading,
         loading_eta_seconds: loading,
         async_loading: 0,
         rdb_changes_since_last_save: 0,
         rdb_bgsave_in_progress: u8::from(backups.is_running),
-        rdb_last_save_time: context.last_save(),
+        rdb_last_save_time: last_save(context, ),
         rdb_last_bgsave_status: backups.failure.map_or("ok", |_| "err"),
         aof_enabled: 1,
         // A node whose log cannot be written stops.
@@ -247,8 +252,8 @@ fn stats(context: &RedisContext) -> Vec<String> {
         tracking_total_prefixes: prefixes,
         total_error_replies: errors,
     );
-    lines.extend(context.counter_lines());
-    lines.extend(context.rate_lines());
+    lines.extend(counter_lines(context));
+    lines.extend(rate_lines(context));
     lines
 }
 

@@ -17,6 +17,7 @@ use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
 use kelp_wire::RespVersion;
 
+use super::acl::{authorize, set_user};
 use crate::access::Actor;
 use crate::base::lock::lock;
 use crate::observe::logs::AUDIT_TARGET;
@@ -115,203 +116,203 @@ impl Parameters {
     }
 }
 
-impl RedisContext {
-    pub(crate) async fn config_get(&self, patterns: &[Bytes]) -> Result<Reply> {
-        if patterns.len() > PATTERN_COUNT_MAX {
-            return Err(Failure::new(format!(
-                "ERR CONFIG GET takes at most {PATTERN_COUNT_MAX} patterns"
-            )));
-        }
-        let patterns: Vec<_> = patterns
-            .iter()
-            .map(|pattern| Glob::new(&keyword(pattern)))
-            .collect();
-        let matches = |name: &str| {
-            patterns
-                .iter()
-                .any(|pattern| pattern.matches(name.as_bytes()))
-        };
-        // Clients ask when they connect, so without a leader they get what this node knows.
-        if Settings::default()
-            .parameters()
-            .iter()
-            .any(|(name, _)| matches(name))
-            && self.replica().leadership.route().is_some()
-        {
-            self.catch_up().await?;
-        }
-        let found = self
-            .all_parameters()
-            .into_iter()
-            .filter(|(name, _)| matches(name));
-        Ok(Reply::Map(
-            found
-                .flat_map(|(name, value)| [name, value].map(Reply::bulk))
-                .collect(),
-        ))
+pub(crate) async fn config_get(context: &RedisContext, patterns: &[Bytes]) -> Result<Reply> {
+    if patterns.len() > PATTERN_COUNT_MAX {
+        return Err(Failure::new(format!(
+            "ERR CONFIG GET takes at most {PATTERN_COUNT_MAX} patterns"
+        )));
     }
+    let patterns: Vec<_> = patterns
+        .iter()
+        .map(|pattern| Glob::new(&keyword(pattern)))
+        .collect();
+    let matches = |name: &str| {
+        patterns
+            .iter()
+            .any(|pattern| pattern.matches(name.as_bytes()))
+    };
+    // Clients ask when they connect, so without a leader they get what this node knows.
+    if Settings::default()
+        .parameters()
+        .iter()
+        .any(|(name, _)| matches(name))
+        && context.replica().leadership.route().is_some()
+    {
+        context.catch_up().await?;
+    }
+    let found = all_parameters(context)
+        .into_iter()
+        .filter(|(name, _)| matches(name));
+    Ok(Reply::Map(
+        found
+            .flat_map(|(name, value)| [name, value].map(Reply::bulk))
+            .collect(),
+    ))
+}
 
-    /// Checks all pairs before it applies the first.
-    pub(crate) async fn config_set(
-        &self,
-        by: &str,
-        actor: Actor,
-        pairs: &[Bytes],
-    ) -> Result<Reply> {
-        let Update {
-            mut replicated,
-            sync_mode,
-            numbers,
-            tuning,
-            password,
-        } = self.check(pairs)?;
-        if password.is_some() {
-            // Otherwise the right to tune a node would lead to all rights.
-            self.authorize(actor, Action::SetUser).await?;
-        }
-        let names: Vec<_> = pairs.iter().step_by(2).map(|name| shown(name)).collect();
-        let description = format!("config set {}", names.join(" ").to_lowercase());
-        self.port.access.note(actor, &description);
-        if let Some(mode) = sync_mode {
-            self.replica()
-                .raft
-                .set_sync_mode(mode)
-                .await
-                .map_err(|error| sync_refusal(&error))?;
-            tracing::info!(target: AUDIT_TARGET, %by, %mode, "a client set the sync mode");
-        }
-        let mut confirmed = Ok(Reply::ok());
-        if !replicated.is_empty() {
-            let values: Vec<_> = replicated.iter().map(|text| shown(text)).collect();
-            tracing::info!(target: AUDIT_TARGET, %by, ?values, "a client sets Redis parameters");
-            replicated.insert(0, "kelp.configure".into());
-            let call = Call {
-                database: 0,
-                request: Request::command(replicated, RespVersion::V2),
-                credential: actor.credential,
-            };
-            match self.propose(&call).await {
-                Err(error) if error.effect == Effect::Executed => confirmed = Err(error),
-                executed => executed?.into_result()?,
-            }
-            // It is executed; this only lets the connection's next command see it.
-            let _applied_or_late = self.catch_up().await;
-        }
-        for (at, number) in numbers {
-            self.parameters.numbers[at].store(number, Ordering::Relaxed);
-        }
-        lock(&self.parameters.tuning).extend(tuning);
-        lock(&self.registry().tracking).trim(self.parameters.get(Local::TrackedKeysMax));
-        // Last, because the client may lose its user by it.
-        let rules = match password {
-            None => return confirmed,
-            Some(password) if password.is_empty() => vec!["nopass".into()],
-            Some(password) => {
-                let rule = [&b">"[..], &password].concat();
-                vec!["on".into(), "resetpass".into(), rule.into()]
-            }
-        };
-        self.set_user(actor, b"default", &rules)
+/// Checks all pairs before it applies the first.
+pub(crate) async fn config_set(
+    context: &RedisContext,
+    by: &str,
+    actor: Actor,
+    pairs: &[Bytes],
+) -> Result<Reply> {
+    let Update {
+        mut replicated,
+        sync_mode,
+        numbers,
+        tuning,
+        password,
+    } = check_parameters(context, pairs)?;
+    if password.is_some() {
+        // Otherwise the right to tune a node would lead to all rights.
+        authorize(context, actor, Action::SetUser).await?;
+    }
+    let names: Vec<_> = pairs.iter().step_by(2).map(|name| shown(name)).collect();
+    let description = format!("config set {}", names.join(" ").to_lowercase());
+    context.port.access.note(actor, &description);
+    if let Some(mode) = sync_mode {
+        context
+            .replica()
+            .raft
+            .set_sync_mode(mode)
             .await
-            .and(confirmed)
+            .map_err(|error| sync_refusal(&error))?;
+        tracing::info!(target: AUDIT_TARGET, %by, %mode, "a client set the sync mode");
     }
-
-    fn check(&self, pairs: &[Bytes]) -> Result<Update> {
-        if !pairs.len().is_multiple_of(2) {
-            return Err(Failure::SYNTAX);
+    let mut confirmed = Ok(Reply::ok());
+    if !replicated.is_empty() {
+        let values: Vec<_> = replicated.iter().map(|text| shown(text)).collect();
+        tracing::info!(target: AUDIT_TARGET, %by, ?values, "a client sets Redis parameters");
+        replicated.insert(0, "kelp.configure".into());
+        let call = Call {
+            database: 0,
+            request: Request::command(replicated, RespVersion::V2),
+            credential: actor.credential,
+        };
+        match context.propose(&call).await {
+            Err(error) if error.effect == Effect::Executed => confirmed = Err(error),
+            executed => executed?.into_result()?,
         }
-        let (current, mut update, mut seen) =
-            (self.all_parameters(), Update::default(), BTreeSet::new());
-        for pair in pairs.chunks_exact(2) {
-            let (name, value) = (
-                shown(&pair[0])
-                    .to_lowercase()
-                    .replace("ziplist", "listpack"),
-                &pair[1],
-            );
-            let refuse = |reason: &str| Err(refusal(&pair[0], reason).into());
-            if name == "requirepass" {
-                if update.password.replace(value.clone()).is_some() {
-                    return refuse("duplicate parameter");
-                }
-                continue;
-            }
-            let Some(now) = current.get(&name) else {
-                return Err(Failure::new(format!(
-                    "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
-                    shown(&pair[0])
-                )));
-            };
-            if !seen.insert(name.clone()) {
+        // It is executed; this only lets the connection's next command see it.
+        let _applied_or_late = context.catch_up().await;
+    }
+    for (at, number) in numbers {
+        context.parameters.numbers[at].store(number, Ordering::Relaxed);
+    }
+    lock(&context.parameters.tuning).extend(tuning);
+    lock(&context.registry().tracking).trim(context.parameters.get(Local::TrackedKeysMax));
+    // Last, because the client may lose its user by it.
+    let rules = match password {
+        None => return confirmed,
+        Some(password) if password.is_empty() => vec!["nopass".into()],
+        Some(password) => {
+            let rule = [&b">"[..], &password].concat();
+            vec!["on".into(), "resetpass".into(), rule.into()]
+        }
+    };
+    set_user(context, actor, b"default", &rules)
+        .await
+        .and(confirmed)
+}
+
+fn check_parameters(context: &RedisContext, pairs: &[Bytes]) -> Result<Update> {
+    if !pairs.len().is_multiple_of(2) {
+        return Err(Failure::SYNTAX);
+    }
+    let (current, mut update, mut seen) =
+        (all_parameters(context), Update::default(), BTreeSet::new());
+    for pair in pairs.chunks_exact(2) {
+        let (name, value) = (
+            shown(&pair[0])
+                .to_lowercase()
+                .replace("ziplist", "listpack"),
+            &pair[1],
+        );
+        let refuse = |reason: &str| Err(refusal(&pair[0], reason).into());
+        if name == "requirepass" {
+            if update.password.replace(value.clone()).is_some() {
                 return refuse("duplicate parameter");
-            } else if Settings::default().set(name.as_bytes(), value)? {
-                update.replicated.extend_from_slice(pair);
-            } else if name == "appendfsync" {
-                update.sync_mode =
-                    Some(shown(value).parse().map_err(|error| sync_refusal(&error))?);
-            } else if let Some(at) = NUMBERS.iter().position(|number| number.0 == name) {
-                let (.., lowest, highest) = NUMBERS[at];
-                match integer(value) {
-                    Ok(number) if (lowest..=highest).contains(&number) => {
-                        update.numbers.push((at, number));
-                    }
-                    Ok(_) => {
-                        return refuse(&format!(
-                            "argument must be between {lowest} and {highest} inclusive"
-                        ));
-                    }
-                    Err(_) => return refuse("argument couldn't be parsed into an integer"),
-                }
-            } else if TUNING.iter().any(|(known, _)| *known == name) {
-                update.tuning.push((name, shown(value).into_owned()));
-            } else if !is(value, now) {
-                return refuse("can't set immutable config");
             }
+            continue;
         }
-        Ok(update)
+        let Some(now) = current.get(&name) else {
+            return Err(Failure::new(format!(
+                "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
+                shown(&pair[0])
+            )));
+        };
+        if !seen.insert(name.clone()) {
+            return refuse("duplicate parameter");
+        } else if Settings::default().set(name.as_bytes(), value)? {
+            update.replicated.extend_from_slice(pair);
+        } else if name == "appendfsync" {
+            update.sync_mode = Some(shown(value).parse().map_err(|error| sync_refusal(&error))?);
+        } else if let Some(at) = NUMBERS.iter().position(|number| number.0 == name) {
+            let (.., lowest, highest) = NUMBERS[at];
+            match integer(value) {
+                Ok(number) if (lowest..=highest).contains(&number) => {
+                    update.numbers.push((at, number));
+                }
+                Ok(_) => {
+                    return refuse(&format!(
+                        "argument must be between {lowest} and {highest} inclusive"
+                    ));
+                }
+                Err(_) => return refuse("argument couldn't be parsed into an integer"),
+            }
+        } else if TUNING.iter().any(|(known, _)| *known == name) {
+            update.tuning.push((name, shown(value).into_owned()));
+        } else if !is(value, now) {
+            return refuse("can't set immutable config");
+        }
     }
+    Ok(update)
+}
 
-    fn all_parameters(&self) -> BTreeMap<String, String> {
-        let raft = &self.replica().raft;
-        let fixed = [
-            ("appendonly", "yes"),
-            ("latency-tracking", "yes"),
-            ("min-replicas-to-write", "0"),
-            ("replica-read-only", "no"),
-            ("save", ""),
-            ("timeout", "0"),
-        ];
-        let own = [
-            ("appendfsync", raft.sync_mode().to_string()),
-            ("bind", self.address.ip().to_string()),
-            ("databases", DATABASE_COUNT.to_string()),
-            ("maxclients", self.port.slots.client_count_max().to_string()),
-            ("port", self.address.port().to_string()),
-            (
-                "proto-max-bulk-len",
-                value_bytes_max(raft.features()).to_string(),
-            ),
-        ];
-        let numbers = NUMBERS
-            .iter()
-            .zip(&self.parameters.numbers)
-            .map(|((name, ..), number)| (*name, number.load(Ordering::Relaxed).to_string()));
-        let named = numbers
-            .chain(own)
-            .chain(fixed.map(|(name, value)| (name, value.to_owned())))
-            .chain(raft.redis_settings().unwrap_or_default().parameters());
-        let tuning = lock(&self.parameters.tuning).clone();
-        let old_names = tuning
-            .clone()
-            .into_iter()
-            .filter(|(name, _)| !name.starts_with("set-"))
-            .map(|(name, value)| (name.replace("listpack", "ziplist"), value));
-        named
-            .map(|(name, value)| (name.to_owned(), value))
-            .chain(tuning)
-            .chain(old_names)
-            .cold_collect()
-    }
+fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
+    let raft = &context.replica().raft;
+    let fixed = [
+        ("appendonly", "yes"),
+        ("latency-tracking", "yes"),
+        ("min-replicas-to-write", "0"),
+        ("replica-read-only", "no"),
+        ("save", ""),
+        ("timeout", "0"),
+    ];
+    let own = [
+        ("appendfsync", raft.sync_mode().to_string()),
+        ("bind", context.address.ip().to_string()),
+        ("databases", DATABASE_COUNT.to_string()),
+        (
+            "maxclients",
+            context.port.slots.client_count_max().to_string(),
+        ),
+        ("port", context.address.port().to_string()),
+        (
+            "proto-max-bulk-len",
+            value_bytes_max(raft.features()).to_string(),
+        ),
+    ];
+    let numbers = NUMBERS
+        .iter()
+        .zip(&context.parameters.numbers)
+        .map(|((name, ..), number)| (*name, number.load(Ordering::Relaxed).to_string()));
+    let named = numbers
+        .chain(own)
+        .chain(fixed.map(|(name, value)| (name, value.to_owned())))
+        .chain(raft.redis_settings().unwrap_or_default().parameters());
+    let tuning = lock(&context.parameters.tuning).clone();
+    let old_names = tuning
+        .clone()
+        .into_iter()
+        .filter(|(name, _)| !name.starts_with("set-"))
+        .map(|(name, value)| (name.replace("listpack", "ziplist"), value));
+    named
+        .map(|(name, value)| (name.to_owned(), value))
+        .chain(tuning)
+        .chain(old_names)
+        .cold_collect()
 }
 
 fn sync_refusal(error: &SyncModeError) -> Failure {

@@ -21,74 +21,73 @@ use crate::ports::connections::scan::{
 };
 use crate::ports::failure::{Effect, Failure, Result};
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::relay::Relayed;
+use crate::ports::redis_port::long_trial::within_memory;
+use crate::ports::redis_port::relay::{Relayed, spread_of};
 use crate::ports::relay::Origin;
 use crate::ports::shard::check_read;
 
 const BAD_CURSOR: &str = "ERR invalid cursor; send it with the arguments of the first page";
 
-impl NodeCall {
-    pub(crate) async fn range(self, database: u8, origin: Origin) -> Result<Reply> {
-        let (context, query) = (&self.context, RangeQuery::parse(&self.arguments)?);
-        let (start, end) = &query.range;
-        let target = match check_read(&context.replica().raft, |served| {
-            served.check_range(database, start, end.as_deref())
-        }) {
-            Ok(()) => match self.own_range(database, &query).await {
-                Err(failure) if let Effect::Moved(target) = failure.effect => target,
-                result => return result,
-            },
-            Err(target) => target,
-        };
-        if target == Target::AllSlots {
-            let (job, spread) = (
-                job_of(&query, database, &context.port)?,
-                context.spread(origin, database),
-            );
-            let (page, cursor) = spread.page(&job, true, &self.arguments).await?;
-            let entries = page
-                .entries()
-                .map(|(entry, collection)| entry_reply(&job, entry, collection));
-            return Ok(page_reply(&cursor, page.revision, entries.collect()));
-        }
-        let request = Request::command(self.arguments, RespVersion::V3);
-        let call = Arc::new(Call {
-            database,
-            request,
-            credential: origin.credential,
-        });
-        let mut reply = Relayed::new(context, origin, target, call)
-            .next()
-            .await?
-            .reply;
-        Reply::decode(&mut reply).ok_or(Failure::of("ERR malformed relayed reply"))
-    }
-
-    async fn own_range(&self, database: u8, query: &RangeQuery) -> Result<Reply> {
-        let context = &self.context;
-        let job = job_of(query, database, &context.port)?;
-        let checked = context.view_for(
-            self.actor.credential,
-            database,
-            self.command,
-            &self.arguments,
+pub(crate) async fn range(call: NodeCall, database: u8, origin: Origin) -> Result<Reply> {
+    let (context, query) = (&call.context, RangeQuery::parse(&call.arguments)?);
+    let (start, end) = &query.range;
+    let target = match check_read(&context.replica().raft, |served| {
+        served.check_range(database, start, end.as_deref())
+    }) {
+        Ok(()) => match own_range(&call, database, &query).await {
+            Err(failure) if let Effect::Moved(target) = failure.effect => target,
+            result => return result,
+        },
+        Err(target) => target,
+    };
+    if target == Target::AllSlots {
+        let (job, spread) = (
+            job_of(&query, database, &context.port)?,
+            spread_of(context, origin, database),
         );
-        let newest = checked.await?.view;
-        let started = context.port.clock.monotonic();
-        let view = job.view(started).map_err(error_of)?.unwrap_or(newest);
-        let read = move |limit: ReadLimit| {
-            let reader = PageReader {
-                started,
-                lists_collections: true,
-                value_bytes_max: LARGE_VALUE_BYTES_MAX,
-                reply_bytes_max: limit.reply_bytes_max,
-                runner: ScanRunner::Thread,
-            };
-            page(&job, &view, reader)
-        };
-        let bytes = |page: &Result<Reply>| page.as_ref().map_or(0, Reply::bytes);
-        context.within_memory(bytes, read).await?
+        let (page, cursor) = spread.page(&job, true, &call.arguments).await?;
+        let entries = page
+            .entries()
+            .map(|(entry, collection)| entry_reply(&job, entry, collection));
+        return Ok(page_reply(&cursor, page.revision, entries.collect()));
     }
+    let request = Request::command(call.arguments, RespVersion::V3);
+    let call = Arc::new(Call {
+        database,
+        request,
+        credential: origin.credential,
+    });
+    let mut reply = Relayed::new(context, origin, target, call)
+        .next()
+        .await?
+        .reply;
+    Reply::decode(&mut reply).ok_or(Failure::of("ERR malformed relayed reply"))
+}
+
+async fn own_range(call: &NodeCall, database: u8, query: &RangeQuery) -> Result<Reply> {
+    let context = &call.context;
+    let job = job_of(query, database, &context.port)?;
+    let checked = context.view_for(
+        call.actor.credential,
+        database,
+        call.command,
+        &call.arguments,
+    );
+    let newest = checked.await?.view;
+    let started = context.port.clock.monotonic();
+    let view = job.view(started).map_err(error_of)?.unwrap_or(newest);
+    let read = move |limit: ReadLimit| {
+        let reader = PageReader {
+            started,
+            lists_collections: true,
+            value_bytes_max: LARGE_VALUE_BYTES_MAX,
+            reply_bytes_max: limit.reply_bytes_max,
+            runner: ScanRunner::Thread,
+        };
+        page(&job, &view, reader)
+    };
+    let bytes = |page: &Result<Reply>| page.as_ref().map_or(0, Reply::bytes);
+    within_memory(context, bytes, read).await?
 }
 
 fn job_of(query: &RangeQuery, database: u8, port: &PortContext) -> Result<ScanJob> {

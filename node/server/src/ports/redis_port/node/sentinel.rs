@@ -8,7 +8,7 @@
 //! With shards, all nodes name one of shard 0, which has the databases besides 0.
 
 mod choice;
-mod commands;
+pub(crate) mod commands;
 mod events;
 
 use std::collections::BTreeSet;
@@ -25,11 +25,13 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::base::lock::lock;
+use crate::ports::redis_port::peers::call_since;
 use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::leadership::LeaderLocation;
 use crate::replica::shard::first_shard_nodes;
 use choice::{Health, Report, View};
+use commands::quorum;
 use events::Switch;
 
 pub(crate) use commands::NO_MASTER;
@@ -140,7 +142,7 @@ async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
         lock(view).report().encode(),
     ]);
     let asked = context.port.clock.monotonic();
-    let answer = context.call_since(OPERATION_FEATURES, node, &body);
+    let answer = call_since(&context, OPERATION_FEATURES, node, &body);
     let (answer, port) = join(answer, ask_for_port(&context, node)).await;
     let now = context.port.clock.monotonic();
     if let Some(port) = port {
@@ -161,7 +163,7 @@ async fn ask_for_port(context: &RedisContext, node: NodeId) -> Option<Reply> {
     context.registry().sentinel.port.get()?;
     let command = Reply::bulks(["sentinel", "sentinels", "any"].map(Into::into));
     let body = Reply::Array(vec![Reply::simple("ask"), Reply::Integer(0), command]);
-    let answer = context.call_since(OPERATION_FEATURES, node, &body).await;
+    let answer = call_since(context, OPERATION_FEATURES, node, &body).await;
     answer.ok()
 }
 
@@ -244,7 +246,7 @@ impl Monitor<'_> {
         names.extend(self.context.master_names.iter().cloned());
         // Clients would take the further words of a name, which any user may choose, for addresses.
         names.retain(|name| !name.contains(char::is_whitespace));
-        let quorum = self.context.quorum();
+        let quorum = quorum(&self.context);
         let (switch, now) = (Switch { old, new, quorum }, registry.clock.monotonic());
         for subscriptions in [&registry.sentinel.subscriptions, &registry.subscriptions] {
             for name in &names {

@@ -20,6 +20,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::shard::outcome_at_owner;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A push that was not executed is tried for this long, in which an operator can bring back a
@@ -163,7 +164,7 @@ async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
     let clock = &context.port.clock;
     let end = clock.monotonic() + RETRY_TIME_MAX;
     loop {
-        let outcome = context.outcome_at_owner(call, Purpose::Detached).await?;
+        let outcome = outcome_at_owner(context, call, Purpose::Detached).await?;
         if !was_not_executed(&outcome) || clock.monotonic() >= end {
             let executed = context.executed(outcome, Purpose::Detached).await;
             return executed?.into_result();

@@ -29,6 +29,8 @@ use crate::observe::RequestKind;
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::blocking::wait_for_element;
+use crate::ports::redis_port::changes::changes;
 use crate::ports::redis_port::connection::{Input, blocking_bytes};
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
@@ -236,9 +238,9 @@ fn block_now(parts: &mut Parts, mark: Mark, call: Arc<Call>, relayed: Option<Box
         let executed = if let Some(relayed) = relayed {
             Box::pin(relayed.block(&client, &call, interrupted)).await?
         } else if is_watch {
-            context.changes(&client, &call, interrupted).await?
+            changes(&context, &client, &call, interrupted).await?
         } else {
-            context.block(&client, &call, interrupted).await?
+            wait_for_element(&context, &client, &call, interrupted).await?
         };
         let reply = executed.map(|executed| executed.reply);
         Ok(PutBack {

@@ -24,8 +24,11 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::messages::send_messages_first;
 use crate::ports::redis_port::node::encoded;
+use crate::ports::redis_port::node::range::range;
 use crate::ports::redis_port::order::Turn;
+use crate::ports::redis_port::outage::in_time;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
+use crate::ports::redis_port::publish::publish_message;
 use crate::ports::redis_port::record::audit_node_command;
 use crate::ports::redis_port::state::{Queued, Subscribed};
 use crate::ports::redis_port::subscriptions::Message;
@@ -187,7 +190,7 @@ impl NodeCommands {
             NodeCommand::Range => {
                 let call = parts.connection.node_call(command, arguments);
                 return encoded(
-                    call.range(parts.connection.database, parts.connection.origin()),
+                    range(call, parts.connection.database, parts.connection.origin()),
                     version,
                 );
             }
@@ -287,12 +290,15 @@ pub(crate) fn publish(
             return parts.refuse(mark, error);
         }
         let sent = parts.context.port.clock.monotonic();
-        let count = parts.context.publish(&Message {
-            channel,
-            payload,
-            is_sharded,
-            sent,
-        });
+        let count = publish_message(
+            &parts.context,
+            &Message {
+                channel,
+                payload,
+                is_sharded,
+                sent,
+            },
+        );
         parts.spawn(count.boxed(), move |parts, count| {
             parts.answer(mark, Ok(count));
         });
@@ -398,7 +404,7 @@ fn once_counted(parts: &Parts, replies: BytesMut) -> BoxFuture<'static, Result<B
     let client = Arc::clone(&parts.connection.client);
     let context = Arc::clone(&parts.context);
     async move {
-        if context.in_time(logged).await.is_some() {
+        if in_time(&context, logged).await.is_some() {
             return Ok(replies);
         }
         client.quit();

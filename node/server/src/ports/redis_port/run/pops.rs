@@ -18,7 +18,7 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};
+use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack, is_isolated};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -82,7 +82,7 @@ impl Pops {
         let has_left = parts.connection.has_closed_its_side()
             && *first == parts.replies.slots.next_reply()
             && parts.replies.clock.since() + HALF_CLOSED_TIME_MAX <= now;
-        if has_left || parts.context.is_isolated() {
+        if has_left || is_isolated(&parts.context) {
             parts.connection.client.kill();
         }
     }

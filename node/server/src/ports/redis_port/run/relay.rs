@@ -35,7 +35,8 @@ use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::order::{RunKey, Turn};
 use crate::ports::redis_port::plan::{Plan, has_block_option};
-use crate::ports::redis_port::relay::{PREAMBLE, Relayed};
+use crate::ports::redis_port::relay::{PREAMBLE, Relayed, spread_of};
+use crate::ports::redis_port::shard::redirection;
 use crate::ports::redis_port::state::Queued;
 use crate::ports::relay::Exchange;
 use crate::ports::shard::{Locality, Owner, is_spread};
@@ -127,7 +128,7 @@ impl Relay {
             return;
         }
         let (context, coverage) = (Arc::clone(&parts.context), parts.connection.coverage());
-        let error = async move { context.redirection(target, coverage, mark.started).await };
+        let error = async move { redirection(&context, target, coverage, mark.started).await };
         parts.spawn(error.boxed(), move |parts, error| {
             if parts.connection.is_cluster()
                 && let Some(watched) = parts.connection.transaction.watched_mut()
@@ -266,9 +267,11 @@ pub(crate) fn spread(
     arguments: Vec<Bytes>,
 ) {
     mark.is_relayed = true;
-    let spread = parts
-        .context
-        .spread(parts.connection.origin(), parts.connection.database);
+    let spread = spread_of(
+        &parts.context,
+        parts.connection.origin(),
+        parts.connection.database,
+    );
     if command.route == Route::Direct(DirectCommand::Scan) {
         return scan_all_shards(parts, mark, spread, arguments);
     }

@@ -13,6 +13,7 @@ use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::plan::Work;
+use crate::ports::redis_port::samples::object_frequency;
 
 pub(super) fn start(
     parts: &mut Parts,
@@ -29,7 +30,7 @@ pub(super) fn start(
             let call = connection.single_call(words);
             parts.reply_alone(
                 mark,
-                async move { context.frequency(&call).await },
+                async move { object_frequency(&context, &call).await },
                 Parts::answer,
             );
         }

@@ -34,6 +34,7 @@ use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::node::cluster::topology::own_slots;
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
 use crate::ports::redis_port::replies::Replies;
@@ -432,7 +433,7 @@ fn check_served(parts: &Parts, read: &mut Read) -> Result<(), Target> {
             job.filter.slots = parts
                 .connection
                 .is_cluster()
-                .then(|| parts.context.own_slots());
+                .then(|| own_slots(&parts.context));
             served.check_database(*database, parts.connection.coverage())
         }
     })

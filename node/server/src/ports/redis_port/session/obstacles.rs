@@ -13,11 +13,13 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Input;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::node::cluster::topology::served_slots;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::{Obstacle, Passed, counts_as_write};
 use crate::ports::redis_port::run::Runners;
 use crate::ports::redis_port::run::incoming::Incoming;
 use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::shard::decided_owner;
 use crate::ports::shard::Owner;
 
 /// `None`: the command must be presented again.
@@ -118,14 +120,11 @@ fn wait_or_turn_away(
         return turn_away(parts, mark, target);
     }
     let context = Arc::clone(&parts.context);
-    let decided = async move {
-        context
-            .owner(target, Coverage::OwnShard, mark.started)
-            .await
-    };
+    let decided =
+        async move { decided_owner(&context, target, Coverage::OwnShard, mark.started).await };
     parts.alone(mark, decided, move |parts, owner| {
         // A flush or a listing was meant for the child's slots too.
-        let has_shrunk = parts.context.served_slots().end < served.paused_end.into();
+        let has_shrunk = served_slots(&parts.context).end < served.paused_end.into();
         if owner != Owner::Here || (target == Target::AllSlots && has_shrunk) {
             return turn_away(parts, mark, target);
         }

@@ -17,6 +17,7 @@ use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::runs_on_node;
+use crate::ports::redis_port::node::acl::is_default_open;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::state::Queued;
 
@@ -110,7 +111,7 @@ fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Re
 /// AUTH [user] password. `None`: it must be presented again.
 fn check_auth(parts: &mut Parts, arguments: &[Bytes]) -> Option<Result<()>> {
     match arguments {
-        [_] if parts.context.is_default_open() => {
+        [_] if is_default_open(&parts.context) => {
             // Another node may just have set the password.
             parts.connection.login.gate.wait_for_table()?;
             Some(Err(Failure::of(NO_PASSWORD)))

@@ -5,6 +5,7 @@ use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 use sha2::{Digest, Sha256};
 
+use super::topology::{ask_new_members, ask_unknown_shards, slot_owners};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
@@ -19,99 +20,95 @@ struct Shard {
     slots: [usize; 2],
 }
 
-impl RedisContext {
-    pub(super) async fn cluster_info(&self) -> Reply {
-        self.ask_new_members().await;
-        let (shards, is_down) = (self.shards(), self.replica().leadership.is_lost());
-        Reply::text(format!(
-            "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
-             cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
-             cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
-             cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
-            if is_down { "fail" } else { "ok" },
-            shards.last().map_or(0, |shard| shard.node.get()),
-            self.node().get(),
-            count = shards.len(),
-        ))
-    }
+pub(super) async fn cluster_info(context: &RedisContext) -> Reply {
+    ask_new_members(context).await;
+    let (shards, is_down) = (node_shards(context), context.replica().leadership.is_lost());
+    Reply::text(format!(
+        "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
+         cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
+         cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
+         cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
+        if is_down { "fail" } else { "ok" },
+        shards.last().map_or(0, |shard| shard.node.get()),
+        context.node().get(),
+        count = shards.len(),
+    ))
+}
 
-    pub(super) async fn cluster_slots(&self) -> Result<Reply> {
-        let shards = self.live_shards().await?.into_iter();
-        Ok(Reply::Array(shards.map(Shard::into_range).collect()))
-    }
+pub(super) async fn cluster_slots(context: &RedisContext) -> Result<Reply> {
+    let shards = live_shards(context).await?.into_iter();
+    Ok(Reply::Array(shards.map(Shard::into_range).collect()))
+}
 
-    pub(super) async fn cluster_shards(&self) -> Result<Reply> {
-        let shards = self.live_shards().await?.into_iter();
-        Ok(Reply::Array(shards.map(Shard::into_fields).collect()))
-    }
+pub(super) async fn cluster_shards(context: &RedisContext) -> Result<Reply> {
+    let shards = live_shards(context).await?.into_iter();
+    Ok(Reply::Array(shards.map(Shard::into_fields).collect()))
+}
 
-    pub(super) async fn cluster_nodes(&self) -> Result<Reply> {
-        let shards = self.live_shards().await?;
-        let lines = shards.iter().map(|shard| shard.line(self.node()));
-        Ok(Reply::text(lines.collect::<String>()))
-    }
+pub(super) async fn cluster_nodes(context: &RedisContext) -> Result<Reply> {
+    let shards = live_shards(context).await?;
+    let lines = shards.iter().map(|shard| shard.line(context.node()));
+    Ok(Reply::text(lines.collect::<String>()))
+}
 
-    /// The node that clients are sent to for a slot, as in MOVED.
-    pub(crate) async fn address_of(&self, slot: usize) -> Option<String> {
-        self.ask_unknown_shards().await;
-        let (node, endpoint, _) = self
-            .slot_owners()
-            .find(|(.., slots)| slots.contains(&slot))?;
-        let Endpoint { host, port } = endpoint.reaching(all_nodes(&self.replica().raft).get(&node));
-        Some(format!("{host}:{port}"))
-    }
+/// The node that clients are sent to for a slot, as in MOVED.
+pub(crate) async fn address_of(context: &RedisContext, slot: usize) -> Option<String> {
+    ask_unknown_shards(context).await;
+    let (node, endpoint, _) = slot_owners(context).find(|(.., slots)| slots.contains(&slot))?;
+    let Endpoint { host, port } = endpoint.reaching(all_nodes(&context.replica().raft).get(&node));
+    Some(format!("{host}:{port}"))
+}
 
-    async fn live_shards(&self) -> Result<Vec<Shard>> {
-        self.ask_new_members().await;
-        self.ask_unknown_shards().await;
-        let shards = self.shards();
-        if self.replica().leadership.is_lost() {
-            // An isolated node would claim all slots, and clients would forget the other nodes.
-            return Err(Failure::no_leader("The cluster is down"));
+async fn live_shards(context: &RedisContext) -> Result<Vec<Shard>> {
+    ask_new_members(context).await;
+    ask_unknown_shards(context).await;
+    let shards = node_shards(context);
+    if context.replica().leadership.is_lost() {
+        // An isolated node would claim all slots, and clients would forget the other nodes.
+        return Err(Failure::no_leader("The cluster is down"));
+    }
+    Ok(shards)
+}
+
+/// Forty hexadecimal digits that survive restarts.
+pub(crate) fn cluster_id_of(context: &RedisContext, node: NodeId) -> String {
+    let digest = Sha256::digest(format!("{} {node}", context.port.cluster));
+    format!("{digest:x}")[..40].to_owned()
+}
+
+/// Replaces the lines of INFO that depend on the port.
+pub(crate) fn with_cluster_mode(context: &RedisContext, info: Reply) -> Reply {
+    let (Reply::Verbatim(_, text), Some((address, _))) =
+        (&info, context.registry().topology.own.get())
+    else {
+        return info;
+    };
+    let (text, port) = (
+        String::from_utf8_lossy(text),
+        format!("tcp_port:{}", address.port()),
+    );
+    let lines = text.split("\r\n").map(|line| match line.split_once(':') {
+        Some(("redis_mode", _)) => "redis_mode:cluster",
+        Some(("cluster_enabled", _)) => "cluster_enabled:1",
+        Some(("tcp_port", _)) => &port,
+        _ => line,
+    });
+    Reply::text(lines.collect::<Vec<_>>().join("\r\n"))
+}
+
+fn node_shards(context: &RedisContext) -> Vec<Shard> {
+    let members = all_nodes(&context.replica().raft);
+    let shards = slot_owners(context).map(|(node, endpoint, slots)| {
+        let Endpoint { host, port } = endpoint.reaching(members.get(&node));
+        Shard {
+            node,
+            id: cluster_id_of(context, node),
+            host,
+            port,
+            slots: [slots.start, slots.end - 1],
         }
-        Ok(shards)
-    }
-
-    /// Forty hexadecimal digits that survive restarts.
-    pub(crate) fn cluster_id_of(&self, node: NodeId) -> String {
-        let digest = Sha256::digest(format!("{} {node}", self.port.cluster));
-        format!("{digest:x}")[..40].to_owned()
-    }
-
-    /// Replaces the lines of INFO that depend on the port.
-    pub(crate) fn with_cluster_mode(&self, info: Reply) -> Reply {
-        let (Reply::Verbatim(_, text), Some((address, _))) =
-            (&info, self.registry().topology.own.get())
-        else {
-            return info;
-        };
-        let (text, port) = (
-            String::from_utf8_lossy(text),
-            format!("tcp_port:{}", address.port()),
-        );
-        let lines = text.split("\r\n").map(|line| match line.split_once(':') {
-            Some(("redis_mode", _)) => "redis_mode:cluster",
-            Some(("cluster_enabled", _)) => "cluster_enabled:1",
-            Some(("tcp_port", _)) => &port,
-            _ => line,
-        });
-        Reply::text(lines.collect::<Vec<_>>().join("\r\n"))
-    }
-
-    fn shards(&self) -> Vec<Shard> {
-        let members = all_nodes(&self.replica().raft);
-        let shards = self.slot_owners().map(|(node, endpoint, slots)| {
-            let Endpoint { host, port } = endpoint.reaching(members.get(&node));
-            Shard {
-                node,
-                id: self.cluster_id_of(node),
-                host,
-                port,
-                slots: [slots.start, slots.end - 1],
-            }
-        });
-        shards.collect()
-    }
+    });
+    shards.collect()
 }
 
 impl Shard {

@@ -17,6 +17,7 @@ use kelp_seams::mutant;
 use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
+use crate::ports::redis_port::peers::{call_node, call_since, other_members, other_nodes};
 use crate::ports::redis_port::{Endpoint, RedisContext};
 
 /// The pause between calls, so that slots move in about the time of an election.
@@ -60,87 +61,87 @@ impl Topology {
     }
 }
 
-impl RedisContext {
-    pub(crate) fn own_slots(&self) -> Range<usize> {
-        if mutant!("list_foreign_keys") {
-            return 0..SLOT_COUNT;
+pub(crate) fn own_slots(context: &RedisContext) -> Range<usize> {
+    if mutant!("list_foreign_keys") {
+        return 0..SLOT_COUNT;
+    }
+    let own = slot_owners(context).find(|(node, ..)| *node == context.node());
+    own.map_or(0..0, |(.., slots)| slots)
+}
+
+/// Those of this node's shard.
+pub(crate) fn served_slots(context: &RedisContext) -> Range<usize> {
+    let served = context.replica().raft.slot_guard().served();
+    served.map_or(0..SLOT_COUNT, Served::slots)
+}
+
+/// The slots of each shard, divided among its nodes.
+pub(super) fn slot_owners(context: &RedisContext) -> impl Iterator<Item = Owner> + use<> {
+    let topology = &context.registry().topology;
+    let mut ports = lock(&topology.peers).clone();
+    ports.insert(
+        context.node(),
+        (topology.own.get().map(|(_, own)| own.clone()), 0),
+    );
+    let Some(state) = context.replica().raft.shard_state() else {
+        let all = ports.iter().map(|(node, port)| (*node, port.clone()));
+        return divide(0..SLOT_COUNT, all).into_iter();
+    };
+    let mut owners = Vec::new();
+    for shard in state.map.shards.values() {
+        let own = shard
+            .members
+            .keys()
+            .filter_map(|node| Some((*node, ports.remove(node)?)));
+        owners.extend(divide(
+            shard.slots.start.into()..shard.slots.end.into(),
+            own,
+        ));
+    }
+    owners.into_iter()
+}
+
+/// Asks the members that were never asked, so that the first client sees all of them.
+pub(super) async fn ask_new_members(context: &RedisContext) {
+    let mut members = other_nodes(context);
+    members.retain(|node| !lock(&context.registry().topology.peers).contains_key(node));
+    task::join_few(members.into_iter().map(|node| ask_for_port(context, node))).await;
+}
+
+/// Asks the nodes of each shard that has no known port, as right after a quick split.
+pub(super) async fn ask_unknown_shards(context: &RedisContext) {
+    let Some(state) = context.replica().raft.shard_state() else {
+        return;
+    };
+    let starts: Vec<_> = slot_owners(context)
+        .map(|(.., slots)| slots.start)
+        .collect();
+    let mut nodes = Vec::new();
+    for shard in state.map.shards.values() {
+        if !starts.contains(&shard.slots.start.into()) {
+            nodes.extend(shard.members.keys().copied());
         }
-        let own = self.slot_owners().find(|(node, ..)| *node == self.node());
-        own.map_or(0..0, |(.., slots)| slots)
     }
+    task::join_few(nodes.into_iter().map(|node| ask_for_port(context, node))).await;
+}
 
-    /// Those of this node's shard.
-    pub(crate) fn served_slots(&self) -> Range<usize> {
-        let served = self.replica().raft.slot_guard().served();
-        served.map_or(0..SLOT_COUNT, Served::slots)
-    }
-
-    /// The slots of each shard, divided among its nodes.
-    pub(super) fn slot_owners(&self) -> impl Iterator<Item = Owner> + use<> {
-        let topology = &self.registry().topology;
-        let mut ports = lock(&topology.peers).clone();
-        ports.insert(
-            self.node(),
-            (topology.own.get().map(|(_, own)| own.clone()), 0),
-        );
-        let Some(state) = self.replica().raft.shard_state() else {
-            let all = ports.iter().map(|(node, port)| (*node, port.clone()));
-            return divide(0..SLOT_COUNT, all).into_iter();
-        };
-        let mut owners = Vec::new();
-        for shard in state.map.shards.values() {
-            let own = shard
-                .members
-                .keys()
-                .filter_map(|node| Some((*node, ports.remove(node)?)));
-            owners.extend(divide(
-                shard.slots.start.into()..shard.slots.end.into(),
-                own,
-            ));
+async fn ask_for_port(context: &RedisContext, node: NodeId) {
+    let topology = &context.registry().topology;
+    let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
+    let answer = match call_since(context, OPERATION_FEATURES, node, &body).await {
+        Err(BusError::Outdated) => {
+            let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
+            call_node(context, node, &body).await
         }
-        owners.into_iter()
-    }
-
-    /// Asks the members that were never asked, so that the first client sees all of them.
-    pub(super) async fn ask_new_members(&self) {
-        let mut members = self.other_nodes();
-        members.retain(|node| !lock(&self.registry().topology.peers).contains_key(node));
-        task::join_few(members.into_iter().map(|node| self.ask_for_port(node))).await;
-    }
-
-    /// Asks the nodes of each shard that has no known port, as right after a quick split.
-    pub(super) async fn ask_unknown_shards(&self) {
-        let Some(state) = self.replica().raft.shard_state() else {
-            return;
-        };
-        let starts: Vec<_> = self.slot_owners().map(|(.., slots)| slots.start).collect();
-        let mut nodes = Vec::new();
-        for shard in state.map.shards.values() {
-            if !starts.contains(&shard.slots.start.into()) {
-                nodes.extend(shard.members.keys().copied());
-            }
-        }
-        task::join_few(nodes.into_iter().map(|node| self.ask_for_port(node))).await;
-    }
-
-    async fn ask_for_port(&self, node: NodeId) {
-        let topology = &self.registry().topology;
-        let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
-        let answer = match self.call_since(OPERATION_FEATURES, node, &body).await {
-            Err(BusError::Outdated) => {
-                let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
-                self.call(node, &body).await
-            }
-            answer => answer.ok(),
-        };
-        if answer
-            .and_then(|address| topology.note(node, &address))
-            .is_none()
-        {
-            let mut peers = lock(&topology.peers);
-            let (_, failures) = peers.get_or_default(node);
-            *failures = failures.saturating_add(1);
-        }
+        answer => answer.ok(),
+    };
+    if answer
+        .and_then(|address| topology.note(node, &address))
+        .is_none()
+    {
+        let mut peers = lock(&topology.peers);
+        let (_, failures) = peers.get_or_default(node);
+        *failures = failures.saturating_add(1);
     }
 }
 
@@ -166,13 +167,13 @@ fn divide(
 pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
     let mut turn = 0;
     loop {
-        let (mut asked, mut foreign) = (context.other_members(), context.other_nodes());
+        let (mut asked, mut foreign) = (other_members(&context), other_nodes(&context));
         lock(&context.registry().topology.peers).retain(|node, _| foreign.contains(node));
         foreign.retain(|node| !asked.contains(node));
         turn = (turn + FOREIGN_COUNT_MAX) % foreign.len().max(1);
         foreign.rotate_left(turn);
         asked.extend(foreign.into_iter().take(FOREIGN_COUNT_MAX));
-        task::join_few(asked.into_iter().map(|node| context.ask_for_port(node))).await;
+        task::join_few(asked.into_iter().map(|node| ask_for_port(&context, node))).await;
         tokio::time::sleep(PERIOD).await;
     }
 }

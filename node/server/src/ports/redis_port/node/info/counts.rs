@@ -62,96 +62,100 @@ pub(crate) async fn sample_rates(context: Arc<RedisContext>) {
     }
 }
 
-impl RedisContext {
-    pub(crate) fn reset_counters(&self) {
-        let mut at_reset = lock(&self.info_counts.at_reset);
-        *at_reset = self.counters();
-    }
+pub(crate) fn reset_counters(context: &RedisContext) {
+    let mut at_reset = lock(&context.info_counts.at_reset);
+    *at_reset = current_counters(context);
+}
 
-    pub(super) fn counter_lines(&self) -> Vec<String> {
-        let at_reset = lock(&self.info_counts.at_reset);
-        let counters = COUNTER_NAMES.iter().zip(self.counters()).zip(*at_reset);
-        let lines = counters.map(|((name, now), before)| format!("{name}:{}", now - before));
-        lines.collect()
-    }
+pub(super) fn counter_lines(context: &RedisContext) -> Vec<String> {
+    let at_reset = lock(&context.info_counts.at_reset);
+    let counters = COUNTER_NAMES
+        .iter()
+        .zip(current_counters(context))
+        .zip(*at_reset);
+    let lines = counters.map(|((name, now), before)| format!("{name}:{}", now - before));
+    lines.collect()
+}
 
-    pub(super) fn rate_lines(&self) -> [String; 3] {
-        let oldest = lock(&self.info_counts.recent).front().copied();
-        let (now, activity) = (self.port.clock.monotonic(), self.metrics.activity.load());
-        let (since, before) = oldest.unwrap_or((now, activity));
-        let elapsed = now.saturating_duration_since(since).max(SAMPLE_PERIOD);
-        let per_second = |count: u64| u128::from(count) * 1_000_000 / elapsed.as_micros();
-        let kibibytes = |bytes: u64| {
-            let hundredths = per_second(bytes) * 100 / 1_024;
-            format!("{}.{:02}", hundredths / 100, hundredths % 100)
-        };
-        let commands = per_second(activity.commands - before.commands);
-        let input = kibibytes(activity.input_bytes - before.input_bytes);
-        let output = kibibytes(activity.output_bytes - before.output_bytes);
-        [
-            format!("instantaneous_ops_per_sec:{commands}"),
-            format!("instantaneous_input_kbps:{input}"),
-            format!("instantaneous_output_kbps:{output}"),
-        ]
-    }
+pub(super) fn rate_lines(context: &RedisContext) -> [String; 3] {
+    let oldest = lock(&context.info_counts.recent).front().copied();
+    let (now, activity) = (
+        context.port.clock.monotonic(),
+        context.metrics.activity.load(),
+    );
+    let (since, before) = oldest.unwrap_or((now, activity));
+    let elapsed = now.saturating_duration_since(since).max(SAMPLE_PERIOD);
+    let per_second = |count: u64| u128::from(count) * 1_000_000 / elapsed.as_micros();
+    let kibibytes = |bytes: u64| {
+        let hundredths = per_second(bytes) * 100 / 1_024;
+        format!("{}.{:02}", hundredths / 100, hundredths % 100)
+    };
+    let commands = per_second(activity.commands - before.commands);
+    let input = kibibytes(activity.input_bytes - before.input_bytes);
+    let output = kibibytes(activity.output_bytes - before.output_bytes);
+    [
+        format!("instantaneous_ops_per_sec:{commands}"),
+        format!("instantaneous_input_kbps:{input}"),
+        format!("instantaneous_output_kbps:{output}"),
+    ]
+}
 
-    pub(super) fn estimate(&self) -> Estimate {
-        let raft = &self.replica().raft;
-        raft.counts().estimate(raft.now())
-    }
+pub(super) fn known_estimate(context: &RedisContext) -> Estimate {
+    let raft = &context.replica().raft;
+    raft.counts().estimate(raft.now())
+}
 
-    /// Waits briefly if a walk is about to improve the estimate.
-    pub(super) async fn wait_for_estimate(&self) {
-        let Some(walk) = self.estimate().awaited_walk else {
-            return;
-        };
-        let now = || self.port.clock.monotonic();
-        let until = {
-            let mut awaited = lock(&self.info_counts.awaited);
-            awaited.take_if(|(number, _)| *number != walk);
-            awaited.get_or_insert((walk, now() + WALK_WAIT_MAX)).1
-        };
-        while now() < until && self.estimate().awaited_walk.is_some() {
-            tokio::time::sleep(WALK_POLL_PERIOD).await;
-        }
+/// Waits briefly if a walk is about to improve the estimate.
+pub(super) async fn wait_for_estimate(context: &RedisContext) {
+    let Some(walk) = known_estimate(context).awaited_walk else {
+        return;
+    };
+    let now = || context.port.clock.monotonic();
+    let until = {
+        let mut awaited = lock(&context.info_counts.awaited);
+        awaited.take_if(|(number, _)| *number != walk);
+        awaited.get_or_insert((walk, now() + WALK_WAIT_MAX)).1
+    };
+    while now() < until && known_estimate(context).awaited_walk.is_some() {
+        tokio::time::sleep(WALK_POLL_PERIOD).await;
     }
+}
 
-    /// The databases in which the user may read all keys.
-    pub(super) fn keyspace_lines(&self, rights: &Rights) -> Vec<String> {
-        let is_readable = |counts: &&DatabaseCounts| {
-            counts.database < DATABASE_COUNT
-                && rights.allow_all_keys(KeyAccess::Read)
-                && rights.check_database(counts.database).is_ok()
-        };
-        let line = |counts: &DatabaseCounts| {
-            format!(
-                "db{}:keys={},expires={},avg_ttl={},exact={}",
-                counts.database,
-                counts.keys,
-                counts.expiring_keys,
-                counts.ttl_mean.as_millis(),
-                u8::from(counts.is_exact)
-            )
-        };
-        let databases = self.estimate().databases;
-        databases.iter().filter(is_readable).map(line).collect()
-    }
+/// The databases in which the user may read all keys.
+pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights) -> Vec<String> {
+    let is_readable = |counts: &&DatabaseCounts| {
+        counts.database < DATABASE_COUNT
+            && rights.allow_all_keys(KeyAccess::Read)
+            && rights.check_database(counts.database).is_ok()
+    };
+    let line = |counts: &DatabaseCounts| {
+        format!(
+            "db{}:keys={},expires={},avg_ttl={},exact={}",
+            counts.database,
+            counts.keys,
+            counts.expiring_keys,
+            counts.ttl_mean.as_millis(),
+            u8::from(counts.is_exact)
+        )
+    };
+    let databases = known_estimate(context).databases;
+    databases.iter().filter(is_readable).map(line).collect()
+}
 
-    /// In the order of [`COUNTER_NAMES`].
-    fn counters(&self) -> [u64; COUNTER_NAMES.len()] {
-        let (port, applied) = (
-            self.metrics.activity.load(),
-            self.replica().raft.counts().totals(),
-        );
-        let refused = |reason| self.port.slots.metrics().refused_count(reason);
-        [
-            port.input_bytes,
-            port.output_bytes,
-            refused(HandshakeRefusal::Full) + refused(HandshakeRefusal::Crowded),
-            applied.expired_keys,
-            applied.evicted_keys,
-            port.lookups.hits + applied.lookups.hits,
-            port.lookups.misses + applied.lookups.misses,
-        ]
-    }
+/// In the order of [`COUNTER_NAMES`].
+fn current_counters(context: &RedisContext) -> [u64; COUNTER_NAMES.len()] {
+    let (port, applied) = (
+        context.metrics.activity.load(),
+        context.replica().raft.counts().totals(),
+    );
+    let refused = |reason| context.port.slots.metrics().refused_count(reason);
+    [
+        port.input_bytes,
+        port.output_bytes,
+        refused(HandshakeRefusal::Full) + refused(HandshakeRefusal::Crowded),
+        applied.expired_keys,
+        applied.evicted_keys,
+        port.lookups.hits + applied.lookups.hits,
+        port.lookups.misses + applied.lookups.misses,
+    ]
 }

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::node::NodeCall;
+use crate::ports::redis_port::node::cluster::describe::cluster_id_of;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
 
@@ -48,11 +49,11 @@ impl NodeCall {
         let name = name
             .transpose()
             .map_err(|text| Failure::new(format!("ERR {text}")))?;
-        name.inspect(|name| context.remember_name(name));
-        let named = context.named_node().await;
-        let others = context.other_sentinels(self.is_sentinel);
+        name.inspect(|name| remember_name(context, name));
+        let named = named_node(context).await;
+        let others = other_sentinels(context, self.is_sentinel);
         let number = lock(&context.registry().sentinel.view).choice_number();
-        let master = |name: &str| context.describe_master(name, named.as_ref(), &others, number);
+        let master = |name: &str| describe_master(context, name, named.as_ref(), &others, number);
         Ok(match command {
             SentinelCommand::MasterAddress => named.map_or(Reply::NullArray, |(_, endpoint)| {
                 Reply::bulks([endpoint.host.into(), endpoint.port.to_string().into()])
@@ -72,8 +73,8 @@ impl NodeCall {
             SentinelCommand::Replicas => Reply::Array(Vec::new()),
             SentinelCommand::Sentinels => {
                 let sentinels = others.iter().map(|other| {
-                    let name = context.cluster_id_of(other.0);
-                    texts(context.describe(&name, Some(other), "sentinel"))
+                    let name = cluster_id_of(context, other.0);
+                    texts(describe_node(context, &name, Some(other), "sentinel"))
                 });
                 Reply::Array(sentinels.collect())
             }
@@ -81,131 +82,139 @@ impl NodeCall {
     }
 }
 
-impl RedisContext {
-    /// The section Sentinel of INFO. It does not wait for reports.
-    pub(crate) fn sentinel_lines(&self) -> Vec<String> {
-        let named = lock(&self.registry().sentinel.view).named(self.port.clock.monotonic());
-        let state = named.map_or_else(
-            || "status=odown,address=0.0.0.0:0".to_owned(),
-            |(_, Endpoint { host, port })| format!("status=ok,address={host}:{port}"),
-        );
-        let count = self.other_sentinels(true).len() + 1;
-        let mut lines = vec![
-            format!("sentinel_masters:{}", self.master_names.len()),
-            "sentinel_tilt:0".to_owned(),
-        ];
-        lines.extend(self.master_names.iter().enumerate().map(|(at, name)| {
-            format!("master{at}:name={name},{state},slaves=0,sentinels={count}")
-        }));
-        lines
-    }
+/// The section Sentinel of INFO. It does not wait for reports.
+pub(crate) fn sentinel_lines(context: &RedisContext) -> Vec<String> {
+    let named = lock(&context.registry().sentinel.view).named(context.port.clock.monotonic());
+    let state = named.map_or_else(
+        || "status=odown,address=0.0.0.0:0".to_owned(),
+        |(_, Endpoint { host, port })| format!("status=ok,address={host}:{port}"),
+    );
+    let count = other_sentinels(context, true).len() + 1;
+    let mut lines = vec![
+        format!("sentinel_masters:{}", context.master_names.len()),
+        "sentinel_tilt:0".to_owned(),
+    ];
+    lines.extend(
+        context
+            .master_names
+            .iter()
+            .enumerate()
+            .map(|(at, name)| format!("master{at}:name={name},{state},slaves=0,sentinels={count}")),
+    );
+    lines
+}
 
-    /// A majority of the voters.
-    pub(super) fn quorum(&self) -> usize {
-        let members = self.replica().raft.status().members;
-        members.values().filter(|member| member.voter).count() / 2 + 1
-    }
+/// A majority of the voters.
+pub(super) fn quorum(context: &RedisContext) -> usize {
+    let members = context.replica().raft.status().members;
+    members.values().filter(|member| member.voter).count() / 2 + 1
+}
 
-    /// The ports of the other nodes, of the kind that the client has reached. `StackExchange.Redis`
-    /// fails if one of its Sentinels has another mode.
-    fn other_sentinels(&self, is_sentinel_port: bool) -> Vec<(NodeId, Endpoint)> {
-        let (view, now) = (&self.registry().sentinel.view, self.port.clock.monotonic());
-        if !is_sentinel_port {
-            return lock(view).others(now);
-        }
-        let members = all_nodes(&self.replica().raft);
-        let ports = lock(view).other_sentinel_ports(now).into_iter();
-        ports
-            .map(|(node, port)| (node, port.reaching(members.get(&node))))
-            .collect()
+/// The ports of the other nodes, of the kind that the client has reached. `StackExchange.Redis`
+/// fails if one of its Sentinels has another mode.
+fn other_sentinels(context: &RedisContext, is_sentinel_port: bool) -> Vec<(NodeId, Endpoint)> {
+    let (view, now) = (
+        &context.registry().sentinel.view,
+        context.port.clock.monotonic(),
+    );
+    if !is_sentinel_port {
+        return lock(view).others(now);
     }
+    let members = all_nodes(&context.replica().raft);
+    let ports = lock(view).other_sentinel_ports(now).into_iter();
+    ports
+        .map(|(node, port)| (node, port.reaching(members.get(&node))))
+        .collect()
+}
 
-    /// The chosen node, once it has shown that it is alive. A client that has just lost its
-    /// connection must not be sent back to the same node.
-    async fn named_node(&self) -> Option<(NodeId, Endpoint)> {
-        let (sentinel, clock) = (&self.registry().sentinel, &self.port.clock);
-        let (since, mut updates) = (clock.monotonic(), sentinel.updates.subscribe());
-        // `Some(None)`: this node is down, so the client should ask the next one.
-        let answer = || {
-            let view = lock(&sentinel.view);
-            let named = view.confirmed(since, clock.monotonic());
-            (named.is_some() || view.is_down()).then_some(named)
-        };
-        let wait = async {
-            loop {
-                sentinel.wanted.notify_one();
-                let answered = timeout(ASK_INTERVAL, updates.wait_for(|()| answer().is_some()));
-                if answered.await.is_ok()
-                    && let Some(named) = answer()
+/// The chosen node, once it has shown that it is alive. A client that has just lost its
+/// connection must not be sent back to the same node.
+async fn named_node(context: &RedisContext) -> Option<(NodeId, Endpoint)> {
+    let (sentinel, clock) = (&context.registry().sentinel, &context.port.clock);
+    let (since, mut updates) = (clock.monotonic(), sentinel.updates.subscribe());
+    // `Some(None)`: this node is down, so the client should ask the next one.
+    let answer = || {
+        let view = lock(&sentinel.view);
+        let named = view.confirmed(since, clock.monotonic());
+        (named.is_some() || view.is_down()).then_some(named)
+    };
+    let wait = async {
+        loop {
+            sentinel.wanted.notify_one();
+            let answered = timeout(ASK_INTERVAL, updates.wait_for(|()| answer().is_some()));
+            if answered.await.is_ok()
+                && let Some(named) = answer()
+            {
+                if named
+                    .as_ref()
+                    .is_none_or(|(node, _)| *node != context.node())
                 {
-                    if named.as_ref().is_none_or(|(node, _)| *node != self.node()) {
-                        return named;
-                    }
-                    // This node may be cut off, and not know it yet.
-                    tokio::select! {
-                        biased;
-                        _ = updates.wait_for(|()| answer().as_ref() != Some(&named)) => {}
-                        () = self.reach_majority() => return named,
-                    }
+                    return named;
+                }
+                // This node may be cut off, and not know it yet.
+                tokio::select! {
+                    biased;
+                    _ = updates.wait_for(|()| answer().as_ref() != Some(&named)) => {}
+                    () = reach_majority(context, ) => return named,
                 }
             }
-        };
-        timeout(WAIT_MAX, wait).await.ok()?
-    }
-
-    /// Resolves when a majority has confirmed a leader that this node reaches.
-    async fn reach_majority(&self) {
-        while self.replica().raft.read_index(WAIT_MAX).await.is_err() {
-            sleep(ASK_INTERVAL).await;
         }
-    }
+    };
+    timeout(WAIT_MAX, wait).await.ok()?
+}
 
-    fn remember_name(&self, name: &str) {
-        let mut names = lock(&self.registry().sentinel.asked_names);
-        names.retain(|known| known != name);
-        if names.len() == ASKED_NAMES_MAX {
-            names.remove(0);
-        }
-        names.push(name.to_owned());
+/// Resolves when a majority has confirmed a leader that this node reaches.
+async fn reach_majority(context: &RedisContext) {
+    while context.replica().raft.read_index(WAIT_MAX).await.is_err() {
+        sleep(ASK_INTERVAL).await;
     }
+}
 
-    fn describe_master(
-        &self,
-        name: &str,
-        named: Option<&(NodeId, Endpoint)>,
-        others: &[(NodeId, Endpoint)],
-        choice_number: u32,
-    ) -> Reply {
-        let flags = named.map_or("s_down,o_down,master,disconnected", |_| "master");
-        let mut fields = self.describe(name, named, flags);
-        fields.extend([
-            ("role-reported", "master".to_owned()),
-            ("config-epoch", choice_number.to_string()),
-            ("num-slaves", "0".to_owned()),
-            ("num-other-sentinels", others.len().to_string()),
-            ("quorum", self.quorum().to_string()),
-        ]);
-        texts(fields)
+fn remember_name(context: &RedisContext, name: &str) {
+    let mut names = lock(&context.registry().sentinel.asked_names);
+    names.retain(|known| known != name);
+    if names.len() == ASKED_NAMES_MAX {
+        names.remove(0);
     }
+    names.push(name.to_owned());
+}
 
-    /// Clients parse the address also of a master that is down.
-    fn describe(
-        &self,
-        name: &str,
-        node: Option<&(NodeId, Endpoint)>,
-        flags: &str,
-    ) -> Vec<(&'static str, String)> {
-        let (id, host, port) = node.map_or((String::new(), "0.0.0.0", 0), |(node, endpoint)| {
-            (self.cluster_id_of(*node), &endpoint.host, endpoint.port)
-        });
-        vec![
-            ("name", name.to_owned()),
-            ("ip", host.to_owned()),
-            ("port", port.to_string()),
-            ("runid", id),
-            ("flags", flags.to_owned()),
-        ]
-    }
+fn describe_master(
+    context: &RedisContext,
+    name: &str,
+    named: Option<&(NodeId, Endpoint)>,
+    others: &[(NodeId, Endpoint)],
+    choice_number: u32,
+) -> Reply {
+    let flags = named.map_or("s_down,o_down,master,disconnected", |_| "master");
+    let mut fields = describe_node(context, name, named, flags);
+    fields.extend([
+        ("role-reported", "master".to_owned()),
+        ("config-epoch", choice_number.to_string()),
+        ("num-slaves", "0".to_owned()),
+        ("num-other-sentinels", others.len().to_string()),
+        ("quorum", quorum(context).to_string()),
+    ]);
+    texts(fields)
+}
+
+/// Clients parse the address also of a master that is down.
+fn describe_node(
+    context: &RedisContext,
+    name: &str,
+    node: Option<&(NodeId, Endpoint)>,
+    flags: &str,
+) -> Vec<(&'static str, String)> {
+    let (id, host, port) = node.map_or((String::new(), "0.0.0.0", 0), |(node, endpoint)| {
+        (cluster_id_of(context, *node), &endpoint.host, endpoint.port)
+    });
+    vec![
+        ("name", name.to_owned()),
+        ("ip", host.to_owned()),
+        ("port", port.to_string()),
+        ("runid", id),
+        ("flags", flags.to_owned()),
+    ]
 }
 
 fn texts(fields: Vec<(&'static str, String)>) -> Reply {

@@ -13,6 +13,7 @@ use kelp_redis::arguments::{is, shown};
 use super::NodeCommands;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::node::saves::record_backup;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::timeouts::DEADLINE;
 use crate::ports::services::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
@@ -68,7 +69,7 @@ impl Rdb {
             parts.connection.login.gate.actor(),
         );
         let begun = async move {
-            context.record_backup(actor, "sync").await?;
+            record_backup(&context, actor, "sync").await?;
             let backups = Arc::clone(&context.services.backups);
             let begun = backups.begin(Wanted::default(), DEADLINE).await;
             let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;

@@ -17,6 +17,7 @@ use crate::ports::redis_port::answer::{Answer, put_outcome, write_failure};
 use crate::ports::redis_port::execute::Executed;
 use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::pops::is_isolated;
 use crate::ports::redis_port::run::relay::Relay;
 use crate::ports::redis_port::run::transaction::WATCH;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -169,7 +170,7 @@ impl Parts {
         if !self.connection.client.is_killed() || self.replies.slots.len() == 0 {
             return;
         }
-        if self.context.is_isolated() {
+        if is_isolated(&self.context) {
             self.context.metrics.failed(Status::NoLeader);
         } else if !self.context.outage.can_serve() {
             self.context.metrics.failed(Status::Unavailable);

@@ -12,6 +12,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::cursors::{self, Cursor, Form};
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::node::cluster::topology::own_slots;
 use crate::ports::redis_port::read::{KeyFilter, Read, ScanJob};
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::relay::Spread;
@@ -76,7 +77,7 @@ fn scan_options(parts: &Parts, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>
             slots: parts
                 .connection
                 .is_cluster()
-                .then(|| parts.context.own_slots()),
+                .then(|| own_slots(&parts.context)),
             ..KeyFilter::parse(&arguments[2..])?
         },
     };
