@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! script -> operator: split, cancel, add, remove, through the client port
-//!        -> Driver: each tick -> Faults: aimed at the steps that nodes log
+//!        -> Sharded: each tick -> Faults: aimed at the steps that nodes log
 //!                             -> Groups: the newest state of each shard, and its invariants
 //!                             <- Board <- clients, which follow MOVED or use the relay
 //!        -> end: calm, power cut of all nodes, last reads, history
@@ -12,7 +12,6 @@
 mod backups;
 mod board;
 pub(super) mod certificates;
-mod driver;
 mod end;
 mod faults;
 mod groups;
@@ -22,6 +21,7 @@ mod operator;
 mod repeats;
 mod router;
 mod scripts;
+mod sharded;
 mod suspension;
 mod tables;
 mod throughput;
@@ -35,7 +35,7 @@ use kelp_server::node::EntryLimits;
 use super::backups::Schedule;
 use super::plan::Plan;
 use super::{DiskSpeed, NetProfile, Outcome, SimRng, Trace};
-use driver::Driver;
+use sharded::Sharded;
 
 /// The share of the runs of [`ShardRun::Split`] that have faults.
 const FAULTS_PERMILLE: u64 = 800;
@@ -91,7 +91,7 @@ impl ShardRun {
     /// Runs `plan` to its end or to the first failure. A process can do that once.
     pub(super) fn run(self, plan: &Plan, trace: &Trace) -> Outcome {
         // Enough tags for some in each shard.
-        let (script, tag_count): (fn(&mut Driver) -> _, _) = match self {
+        let (script, tag_count): (fn(&mut Sharded) -> _, _) = match self {
             Self::Split => (scripts::split, 16),
             Self::Backups => (backups::split, 16),
             Self::Suspension => (suspension::hold, 8),
@@ -100,9 +100,9 @@ impl ShardRun {
         };
         let schedule = (self == Self::Backups)
             .then(|| Schedule::draw(&SimRng::new(plan.seed).fork("schedule")));
-        let mut driver = Driver::new(plan, trace, tag_count, schedule);
-        let failure = script(&mut driver).err();
-        let report = driver.report(plan.seed);
+        let mut run = Sharded::new(plan, trace, tag_count, schedule);
+        let failure = script(&mut run).err();
+        let report = run.report(plan.seed);
         Outcome { report, failure }
     }
 }

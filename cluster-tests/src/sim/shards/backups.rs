@@ -4,29 +4,29 @@ use kelp_raft::{GroupId, NodeId, RestoreAs, Revision, StateView, Until};
 use kelp_seams::Clock;
 use kelp_server::administration::{AccessRequest, NodeStanding};
 
-use super::driver::Driver;
 use super::scripts;
+use super::sharded::Sharded;
 use crate::sim::backups::offline::{self, Restore};
 use crate::sim::scenario::demand;
 use crate::sim::states::{Held, difference, records};
 use crate::sim::{Failure, lock};
 
-pub(super) fn split(driver: &mut Driver) -> Result<(), Failure> {
-    scripts::split(driver)?;
-    for shard in driver.shards() {
-        check_restore(driver, shard)?;
-        for node in driver.members(shard) {
-            check_pod(driver, shard, node)?;
+pub(super) fn split(run: &mut Sharded) -> Result<(), Failure> {
+    scripts::split(run)?;
+    for shard in run.shards() {
+        check_restore(run, shard)?;
+        for node in run.members(shard) {
+            check_pod(run, shard, node)?;
         }
     }
     Ok(())
 }
 
 /// The backups of a shard become healthy, and a restore gives the keys that it has.
-fn check_restore(driver: &mut Driver, shard: GroupId) -> Result<(), Failure> {
-    let members = driver.members(shard);
-    let view = driver.wait(|driver| {
-        let raft = driver.cluster.node(members[0]).replica();
+fn check_restore(run: &mut Sharded, shard: GroupId) -> Result<(), Failure> {
+    let members = run.members(shard);
+    let view = run.wait(|run| {
+        let raft = run.cluster.node(members[0]).replica();
         Ok(raft
             .map(|raft| raft.state().view())
             .ok_or(format!("shard {shard} does not run")))
@@ -34,10 +34,9 @@ fn check_restore(driver: &mut Driver, shard: GroupId) -> Result<(), Failure> {
     let revision = view
         .revision()
         .map_err(|error| Failure::Demand(error.to_string()))?;
-    driver.wait(|driver| {
+    run.wait(|run| {
         let report_of = |node: &NodeId| {
-            driver
-                .cluster
+            run.cluster
                 .node(*node)
                 .observe(|inside| (inside.backups)())?
         };
@@ -51,7 +50,7 @@ fn check_restore(driver: &mut Driver, shard: GroupId) -> Result<(), Failure> {
             .then_some(())
             .ok_or(format!("the backups of shard {shard}: {reports:?}")))
     })?;
-    let bucket = lock(&driver.cluster.setup().backups)
+    let bucket = lock(&run.cluster.setup().backups)
         .clone()
         .expect("this run has a schedule")
         .bucket;
@@ -66,14 +65,14 @@ fn check_restore(driver: &mut Driver, shard: GroupId) -> Result<(), Failure> {
         role: RestoreAs::NewShard(shard),
         until: Some(Until::Revision(revision)),
         node: NodeId::new(1),
-        now: driver.cluster.clock().wall(),
+        now: run.cluster.clock().wall(),
     };
     let (_, restored, _) = restore.run(bucket.frozen(), keys_of).map_err(failed)?;
     let difference = difference(&keys_of(&view), &restored);
     demand(difference.is_none(), || {
         format!("the restore of shard {shard} differs: {difference:?}")
     })?;
-    driver.board.count("shards restored");
+    run.board.count("shards restored");
     Ok(())
 }
 
@@ -84,17 +83,17 @@ fn keys_of(view: &StateView) -> Vec<Held> {
 }
 
 /// The name of a pod may lead to any shard. None of them makes a member give up its data.
-fn check_pod(driver: &mut Driver, own: GroupId, node: NodeId) -> Result<(), Failure> {
+fn check_pod(run: &mut Sharded, own: GroupId, node: NodeId) -> Result<(), Failure> {
     let request = AccessRequest::Standing { id: node.get() }.encode();
-    let directory = driver.wait(|driver| {
-        Ok(driver
+    let directory = run.wait(|run| {
+        Ok(run
             .cluster
             .node(node)
             .observe(|inside| inside.database.id())
             .ok_or(format!("node {node} does not run")))
     })?;
-    for shard in driver.shards() {
-        let answer = driver.wait(|driver| driver.ask(shard, request.clone()))?;
+    for shard in run.shards() {
+        let answer = run.wait(|run| run.ask(shard, request.clone()))?;
         let standing: NodeStanding =
             serde_json::from_str(&answer).map_err(|error| Failure::Demand(error.to_string()))?;
         demand(!standing.has_removed(own.get(), directory), || {

@@ -1,4 +1,4 @@
-//! What the clients and the driver of a run share.
+//! What the clients and the checks of a run share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -33,7 +33,7 @@ pub(super) struct Notes {
     pub(super) nodes: Vec<NodeId>,
     /// Whether clients must end.
     pub(super) is_stopped: bool,
-    /// What the driver has not checked yet.
+    /// What the run has not checked yet.
     pub(super) observations: Vec<Observation>,
     /// The keys with an acknowledged append, which exist from then on.
     pub(super) appended: BTreeSet<String>,

@@ -7,8 +7,8 @@ use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, NodeId, StateView};
 
 use super::board::{TAG_START, slot};
-use super::driver::Driver;
 use super::groups::{Period, cover_all};
+use super::sharded::Sharded;
 use super::traffic::{EXPIRING, PREFIXES, Traffic};
 use crate::history::{KeyLimits, check_keys};
 use crate::sim::{Death, Failure, states, workload};
@@ -22,13 +22,13 @@ const POLL: Duration = Duration::from_millis(300);
 /// The acknowledged calls that a run needs before its last reads.
 const ACKNOWLEDGED_MIN: usize = 200;
 
-impl Driver {
+impl Sharded {
     /// Ends faults and clients, and makes the last checks.
     pub(super) fn finish(&mut self) -> Result<(), Failure> {
         self.faults.end();
         self.pass(Duration::from_secs(1))?;
-        self.until("too few calls are acknowledged", |driver| {
-            let history = &driver.board.history;
+        self.until("too few calls are acknowledged", |run| {
+            let history = &run.board.history;
             history.with_calls(|calls| calls.iter().filter(|call| call.reply().is_some()).count())
                 >= ACKNOWLEDGED_MIN
         })?;
@@ -49,10 +49,9 @@ impl Driver {
 
     /// Waits until nothing is left of any split, and the replicas of each shard are equal.
     pub(super) fn settle(&mut self) -> Result<(), Failure> {
-        self.wait(|driver| {
-            driver.pass(POLL).map(|()| {
-                driver
-                    .rest()
+        self.wait(|run| {
+            run.pass(POLL).map(|()| {
+                run.rest()
                     .inspect_err(|lack| tracing::info!(lack, "not at rest"))
             })
         })

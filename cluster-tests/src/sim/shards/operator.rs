@@ -7,17 +7,17 @@ use kelp_raft::{GroupId, NodeId};
 use kelp_server::administration::{AccessRequest, ShardRequest, ShardsReport, SplitRequest};
 use kelp_server::members::{ChangeRequest, RequestedChange, RequestedMember};
 
-use super::driver::Driver;
+use super::sharded::Sharded;
 use crate::sim::Failure;
 
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(3);
 const LIST_PERIOD: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-impl Driver {
+impl Sharded {
     pub(super) fn enable_slot_rule(&mut self) -> Result<(), Failure> {
         let request = AccessRequest::Shard(ShardRequest::Enable).encode();
-        self.wait(|driver| driver.ask(driver.any_shard(), request.clone()))
+        self.wait(|run| run.ask(run.any_shard(), request.clone()))
             .map(drop)
     }
 
@@ -25,20 +25,17 @@ impl Driver {
     pub(super) fn split(&mut self, parent: GroupId, at: Option<u16>) -> Result<(), Failure> {
         self.faults.aim(self.cluster.now());
         let newest = self.cluster.newest_id();
-        let request = |driver: &Self| {
-            let members = driver
-                .next_members()
-                .take(driver.members(parent).len())
-                .collect();
+        let request = |run: &Self| {
+            let members = run.next_members().take(run.members(parent).len()).collect();
             let request = SplitRequest::Split {
                 shard: parent.get(),
                 at,
                 numbers: None,
                 members,
             };
-            (driver.any_shard(), AccessRequest::Shards(request).encode())
+            (run.any_shard(), AccessRequest::Shards(request).encode())
         };
-        self.insist(request, |driver| driver.cluster.newest_id() > newest)
+        self.insist(request, |run| run.cluster.newest_id() > newest)
     }
 
     /// Asks once for an abort. The commit may come first.
@@ -54,14 +51,14 @@ impl Driver {
 
     /// Waits until shard 0 has decided all splits.
     pub(super) fn await_decisions(&mut self) -> Result<(), Failure> {
-        let is_pending = |driver: &Self| !driver.groups.pending().is_empty();
-        self.wait(|driver| {
-            driver.pass_while(LIST_PERIOD, is_pending)?;
-            if !is_pending(driver) {
+        let is_pending = |run: &Self| !run.groups.pending().is_empty();
+        self.wait(|run| {
+            run.pass_while(LIST_PERIOD, is_pending)?;
+            if !is_pending(run) {
                 return Ok(Ok(()));
             }
-            let list = driver.ask(
-                driver.any_shard(),
+            let list = run.ask(
+                run.any_shard(),
                 AccessRequest::Shards(SplitRequest::List).encode(),
             )?;
             let list = list
@@ -89,16 +86,16 @@ impl Driver {
                 .encode(),
             )
         };
-        let add = |driver: &Self| {
+        let add = |run: &Self| {
             request(RequestedChange::Add {
                 id: None,
-                member: driver.next_members().next().expect("few ids are taken"),
+                member: run.next_members().next().expect("few ids are taken"),
                 stays_learner: false,
                 join_within_ms: None,
             })
         };
         let newest = self.cluster.newest_id();
-        self.insist(add, |driver| driver.cluster.newest_id() > newest)?;
+        self.insist(add, |run| run.cluster.newest_id() > newest)?;
         let gone = *self.rng.pick(&before);
         let remove = RequestedChange::Remove {
             id: gone.get(),
@@ -106,7 +103,7 @@ impl Driver {
         };
         self.insist(
             |_| request(remove.clone()),
-            |driver| !driver.members(shard).contains(&gone),
+            |run| !run.members(shard).contains(&gone),
         )?;
         self.board.count("members replaced");
         Ok(())
@@ -130,13 +127,13 @@ impl Driver {
         request: impl Fn(&Self) -> (GroupId, String),
         is_done: impl Fn(&Self) -> bool,
     ) -> Result<(), Failure> {
-        self.wait(|driver| {
-            if is_done(driver) {
+        self.wait(|run| {
+            if is_done(run) {
                 return Ok(Ok(()));
             }
-            let (shard, request) = request(driver);
-            let answer = driver.ask(shard, request.clone())?;
-            driver.pass_while(RETRY_PAUSE, |driver| !is_done(driver))?;
+            let (shard, request) = request(run);
+            let answer = run.ask(shard, request.clone())?;
+            run.pass_while(RETRY_PAUSE, |run| !is_done(run))?;
             Ok(Err(format!("{request} has no effect: {answer:?}")))
         })
     }

@@ -9,9 +9,9 @@ use kelp_raft::{
 };
 use kelp_workloads::RespValue;
 
-use super::driver::Driver;
 use super::router::Router;
 use super::scripts::SECOND;
+use super::sharded::Sharded;
 use crate::sim::Failure;
 use crate::sim::scenario::demand;
 
@@ -22,17 +22,17 @@ pub(super) struct EarlyWrite {
 }
 
 impl EarlyWrite {
-    pub(super) fn make(driver: &mut Driver, parent: &[NodeId]) -> Result<Self, Failure> {
-        let opened = log(driver, parent, 1, &[Operation::OpenSession.command(0)])?;
+    pub(super) fn make(run: &mut Sharded, parent: &[NodeId]) -> Result<Self, Failure> {
+        let opened = log(run, parent, 1, &[Operation::OpenSession.command(0)])?;
         let session = SessionId::new(opened.revision.get());
-        let mut command = Operation::put(leaving(driver, "early").into(), "v".into()).command(0);
+        let mut command = Operation::put(leaving(run, "early").into(), "v".into()).command(0);
         command.identity = Some(CommandIdentity {
             session,
             sequence: 1,
             floor: 1,
         });
         let reply = log(
-            driver,
+            run,
             parent,
             2,
             &[
@@ -46,10 +46,10 @@ impl EarlyWrite {
     /// Its sub-batch again. After the reply *moved*, its node would send it to the child.
     pub(super) fn repeat_in_parent(
         &self,
-        driver: &mut Driver,
+        run: &mut Sharded,
         parent: &[NodeId],
     ) -> Result<(), Failure> {
-        let reply = log(driver, parent, 2, std::slice::from_ref(&self.command))?;
+        let reply = log(run, parent, 2, std::slice::from_ref(&self.command))?;
         demand(
             reply == self.reply && reply.status == ReplyStatus::Ok,
             || format!("an executed write gets {reply:?} during the suspension"),
@@ -59,10 +59,10 @@ impl EarlyWrite {
     /// The command again, through another node.
     pub(super) fn repeat_in_child(
         &self,
-        driver: &mut Driver,
+        run: &mut Sharded,
         child: &[NodeId],
     ) -> Result<(), Failure> {
-        let reply = log(driver, child, 3, std::slice::from_ref(&self.command))?;
+        let reply = log(run, child, 3, std::slice::from_ref(&self.command))?;
         demand(reply.status == ReplyStatus::SessionExpired, || {
             format!("a write of a closed session gets {reply:?} in the child")
         })
@@ -70,17 +70,17 @@ impl EarlyWrite {
 }
 
 /// Pipelines a script that finds its slot suspended, and a write to a slot that stays.
-pub(super) fn check_order(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
+pub(super) fn check_order(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
     let (first, second) = (
-        leaving(driver, "first"),
-        format!("second{}", driver.board.tags[0]),
+        leaving(run, "first"),
+        format!("second{}", run.board.tags[0]),
     );
     let (mut writer, mut reader, key) = (
-        driver.router("pipeline", 5 * SECOND),
-        driver.router("order", SECOND),
+        run.router("pipeline", 5 * SECOND),
+        run.router("order", SECOND),
         second.clone(),
     );
-    driver.cluster.clients().spawn(async move {
+    run.cluster.clients().spawn(async move {
         // Only a script that was seen to write is pipelined.
         let staying = format!("{second}0");
         let [seen, script] =
@@ -91,8 +91,8 @@ pub(super) fn check_order(driver: &mut Driver, node: NodeId) -> Result<(), Failu
                 .await,
         );
     });
-    driver.pass(SECOND / 2)?;
-    let read = driver.complete("a read", async move {
+    run.pass(SECOND / 2)?;
+    let read = run.complete("a read", async move {
         reader.call_about(node, &key, &["GET", &key]).await
     })?;
     demand(matches!(read, Ok(RespValue::Null)), || {
@@ -102,37 +102,36 @@ pub(super) fn check_order(driver: &mut Driver, node: NodeId) -> Result<(), Failu
 
 /// Relays an increment to nodes that take it only after the relay has given up on them.
 pub(super) fn check_broken_relay(
-    driver: &mut Driver,
+    run: &mut Sharded,
     node: NodeId,
     child: &[NodeId],
 ) -> Result<(), Failure> {
-    let key = leaving(driver, "relayed");
+    let key = leaving(run, "relayed");
     let ask = move |mut router: Router, name: &'static str| {
         let key = key.clone();
         async move { router.relay(node, &[&[name, &key]]).await }
     };
-    let read = |driver: &mut Driver| {
-        driver.wait(|driver| {
-            Ok(driver
+    let read = |run: &mut Sharded| {
+        run.wait(|run| {
+            Ok(run
                 .complete(
                     "a relayed read",
-                    ask(driver.router("relay", 5 * SECOND), "GET"),
+                    ask(run.router("relay", 5 * SECOND), "GET"),
                 )?
                 .map_err(|cause| format!("{cause:?}")))
         })
     };
-    read(driver)?;
-    driver
-        .cluster
+    read(run)?;
+    run.cluster
         .clients()
-        .spawn(ask(driver.router("broken relay", 9 * SECOND), "INCR").map(drop));
+        .spawn(ask(run.router("broken relay", 9 * SECOND), "INCR").map(drop));
     for is_frozen in [true, false] {
         for node in child {
-            driver.cluster.freeze(*node, is_frozen);
+            run.cluster.freeze(*node, is_frozen);
         }
-        driver.pass(5 * SECOND / 2)?;
+        run.pass(5 * SECOND / 2)?;
     }
-    let value = read(driver)?;
+    let value = read(run)?;
     demand(
         [RespValue::Null, RespValue::Bulk("1".into())].contains(&value),
         || format!("one relayed increment leaves {value:?}"),
@@ -142,16 +141,16 @@ pub(super) fn check_broken_relay(
 /// Has the leader among `nodes` log the first sub-batch of a node that does not exist, numbered
 /// `sender`. Returns its first reply.
 pub(super) fn log(
-    driver: &mut Driver,
+    run: &mut Sharded,
     nodes: &[NodeId],
     sender: u16,
     commands: &[Command],
 ) -> Result<CommandReply, Failure> {
     let (replies, received) = mpsc::channel();
-    driver.wait(|driver| {
+    run.wait(|run| {
         for node in nodes {
             let (entry, replies) = (entry_of(sender, commands), replies.clone());
-            driver
+            run
                 .cluster
                 .node(*node)
                 .spawn_inside(|inside| async move {
@@ -166,7 +165,7 @@ pub(super) fn log(
                     }
                 });
         }
-        driver.pass(SECOND / 4)?;
+        run.pass(SECOND / 4)?;
         Ok(received
             .try_recv()
             .map_err(|_| "no node logs the commands".to_owned()))
@@ -189,9 +188,6 @@ fn entry_of(sender: u16, commands: &[Command]) -> EntryBuilder {
     entry
 }
 
-fn leaving(driver: &Driver, name: &str) -> String {
-    format!(
-        "{name}{}",
-        driver.board.tags.last().expect("a run has tags")
-    )
+fn leaving(run: &Sharded, name: &str) -> String {
+    format!("{name}{}", run.board.tags.last().expect("a run has tags"))
 }

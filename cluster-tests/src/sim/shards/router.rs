@@ -110,7 +110,7 @@ impl Router {
         reply.inspect(|_| self.board.count("replies of the ordinary port"))
     }
 
-    /// Sends a command about `key` to one node. The driver checks that the node may execute it.
+    /// Sends a command about `key` to one node. The run checks that the node may execute it.
     pub(super) async fn call_about(
         &mut self,
         node: NodeId,

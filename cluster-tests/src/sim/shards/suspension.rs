@@ -5,11 +5,11 @@ use std::sync::Arc;
 use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
 use kelp_raft::{NodeId, Revision, StateReader};
 
-use super::driver::Driver;
 use super::faults;
 use super::repeats::{self, EarlyWrite};
 use super::router::Unserved;
 use super::scripts::{SECOND, await_suspension, prepare, start_clients};
+use super::sharded::Sharded;
 use super::traffic::list;
 use crate::sim::plan::FaultKind;
 use crate::sim::scenario::{copies, demand};
@@ -17,54 +17,54 @@ use crate::sim::{Cut, Failure};
 
 /// The new hosts' clocks are an hour ahead, and one of them pauses at `suspend`. The parent must
 /// serve its own half and refuse a flush. Then the split is cancelled, times out or commits.
-pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
-    prepare(driver)?;
-    start_clients(driver)?;
-    let old = driver.cluster.ids();
-    let early = EarlyWrite::make(driver, &old)?;
-    driver.split(FIRST_SHARD, None)?;
-    let new = driver.cluster.ids().split_off(old.len());
+pub(super) fn hold(run: &mut Sharded) -> Result<(), Failure> {
+    prepare(run)?;
+    start_clients(run)?;
+    let old = run.cluster.ids();
+    let early = EarlyWrite::make(run, &old)?;
+    run.split(FIRST_SHARD, None)?;
+    let new = run.cluster.ids().split_off(old.len());
     for node in &new {
-        driver.cluster.node_mut(*node).skew(3_600_000);
+        run.cluster.node_mut(*node).skew(3_600_000);
     }
-    recover_copy(driver, old[0])?;
-    await_suspension(driver, FIRST_SHARD)?;
-    driver.cluster.freeze(new[0], true);
-    read_from_lagging(driver, &old)?;
-    early.repeat_in_parent(driver, &old)?;
-    repeats::check_order(driver, old[0])?;
-    ask_while_suspended(driver, old[0])?;
-    let ending = driver.rng.below(4);
+    recover_copy(run, old[0])?;
+    await_suspension(run, FIRST_SHARD)?;
+    run.cluster.freeze(new[0], true);
+    read_from_lagging(run, &old)?;
+    early.repeat_in_parent(run, &old)?;
+    repeats::check_order(run, old[0])?;
+    ask_while_suspended(run, old[0])?;
+    let ending = run.rng.below(4);
     match ending {
-        0 => driver.await_decisions()?,
-        1 => driver.cancel(FIRST_SHARD)?,
+        0 => run.await_decisions()?,
+        1 => run.cancel(FIRST_SHARD)?,
         _ => {}
     }
-    let listing = keep_listing(driver);
-    driver.cluster.freeze(new[0], false);
-    driver.await_decisions()?;
-    driver.pass(SECOND / 4)?;
+    let listing = keep_listing(run);
+    run.cluster.freeze(new[0], false);
+    run.await_decisions()?;
+    run.pass(SECOND / 4)?;
     drop(listing);
-    if driver.shards().len() > 1 {
-        copy_older_table(driver, &new)?;
-        early.repeat_in_child(driver, &new)?;
-        repeats::check_broken_relay(driver, old[0], &new)?;
+    if run.shards().len() > 1 {
+        copy_older_table(run, &new)?;
+        early.repeat_in_child(run, &new)?;
+        repeats::check_broken_relay(run, old[0], &new)?;
     }
-    driver.finish()?;
-    let (found, expected) = (driver.shards().len(), if ending < 2 { 1 } else { 2 });
+    run.finish()?;
+    let (found, expected) = (run.shards().len(), if ending < 2 { 1 } else { 2 });
     demand(found == expected, || {
         format!("there are {found} shards instead of {expected}")
     })
 }
 
 /// Recovers a copy of a disk that has the plan, and will never learn whether the child serves.
-fn recover_copy(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
-    driver.until("a member lacks the plan", |driver| {
-        let replica = driver.cluster.node(node).replica();
+fn recover_copy(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
+    run.until("a member lacks the plan", |run| {
+        let replica = run.cluster.node(node).replica();
         // The new nodes are added after the plan is committed.
         replica.is_some_and(|raft| raft.shard_state().is_some() && raft.status().members.len() > 3)
     })?;
-    let served = copies::recover(&driver.cluster, node).and_then(|database| {
+    let served = copies::recover(&run.cluster, node).and_then(|database| {
         let state = StateReader::open(&database, FIRST_SHARD)?
             .view()
             .shard_state()?;
@@ -78,32 +78,29 @@ fn recover_copy(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
 }
 
 /// Reads a suspended slot through followers that learn of `suspend` only while the read waits.
-fn read_from_lagging(driver: &mut Driver, parent: &[NodeId]) -> Result<(), Failure> {
+fn read_from_lagging(run: &mut Sharded, parent: &[NodeId]) -> Result<(), Failure> {
     for node in parent.iter().copied() {
         faults::set(
-            &mut driver.cluster,
+            &mut run.cluster,
             FaultKind::Isolation,
             &[node],
             Some(Cut::Late),
         );
-        let mut router = driver.router("lagging", 3 * SECOND);
-        let key = driver.board.tags.last().expect("a run has tags").clone();
-        driver.cluster.clients().spawn(async move {
+        let mut router = run.router("lagging", 3 * SECOND);
+        let key = run.board.tags.last().expect("a run has tags").clone();
+        run.cluster.clients().spawn(async move {
             drop(router.call_about(node, &key, &["GET", &key]).await);
         });
     }
     // Less than an election timeout.
-    driver.pass(SECOND / 20)?;
-    driver.cluster.network().heal_all();
+    run.pass(SECOND / 20)?;
+    run.cluster.network().heal_all();
     Ok(())
 }
 
-fn ask_while_suspended(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
-    let (mut router, kept) = (
-        driver.router("flush", 8 * SECOND),
-        driver.board.tags[0].clone(),
-    );
-    let replies = driver.complete("a write and a flush", async move {
+fn ask_while_suspended(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
+    let (mut router, kept) = (run.router("flush", 8 * SECOND), run.board.tags[0].clone());
+    let replies = run.complete("a write and a flush", async move {
         let write = router.call_about(node, &kept, &["SET", &kept, "v"]).await;
         (write, router.call_node(node, &["FLUSHDB"]).await)
     })?;
@@ -115,12 +112,12 @@ fn ask_while_suspended(driver: &mut Driver, node: NodeId) -> Result<(), Failure>
 
 /// Lists keys until the result is dropped. Foreign keys exist only until the cleanup, so each
 /// node of parent and child gets a client that hardly pauses.
-fn keep_listing(driver: &Driver) -> Arc<()> {
+fn keep_listing(run: &Sharded) -> Arc<()> {
     let listing = Arc::new(());
-    for node in driver.cluster.ids() {
-        let mut router = driver.router(&format!("listings {node}"), 3 * SECOND);
+    for node in run.cluster.ids() {
+        let mut router = run.router(&format!("listings {node}"), 3 * SECOND);
         let listing = Arc::downgrade(&listing);
-        driver.cluster.clients().spawn(async move {
+        run.cluster.clients().spawn(async move {
             while listing.strong_count() > 0 {
                 let tag = router.any_tag();
                 list(&mut router, node, &tag).await;
@@ -132,12 +129,12 @@ fn keep_listing(driver: &Driver) -> Arc<()> {
 }
 
 /// Logs the first version of each table in the child, as a former leader of shard 0 might.
-fn copy_older_table(driver: &mut Driver, child: &[NodeId]) -> Result<(), Failure> {
+fn copy_older_table(run: &mut Sharded, child: &[NodeId]) -> Result<(), Failure> {
     let copy = |table| ShardCommand::CopyTable {
         table,
         version: Revision::ABSENT,
         rows: Vec::new(),
     };
     let copies = SharedTable::ALL.map(|table| copy(table).operation().command(0));
-    repeats::log(driver, child, 0, &copies).map(drop)
+    repeats::log(run, child, 0, &copies).map(drop)
 }

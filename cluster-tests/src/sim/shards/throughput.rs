@@ -7,9 +7,9 @@ use kelp_raft::LogRetention;
 use kelp_workloads::RespValue;
 use tokio::time::{Instant, sleep};
 
-use super::driver::Driver;
 use super::router::Router;
 use super::scripts;
+use super::sharded::Sharded;
 use crate::sim::scenario::demand;
 use crate::sim::setup::Knobs;
 use crate::sim::{DiskSpeed, Failure};
@@ -39,34 +39,34 @@ pub(super) fn prepare(knobs: &mut Knobs) {
     knobs.database = kelp_server::node::database_options();
 }
 
-pub(super) fn compare(driver: &mut Driver) -> Result<(), Failure> {
-    scripts::prepare(driver)?;
-    let one = measure(driver)?;
-    scripts::grow(driver, SHARDS)?;
-    let all = measure(driver)?;
+pub(super) fn compare(run: &mut Sharded) -> Result<(), Failure> {
+    scripts::prepare(run)?;
+    let one = measure(run)?;
+    scripts::grow(run, SHARDS)?;
+    let all = measure(run)?;
     demand(one > 0 && all >= FACTOR_MIN * one, || {
         format!("one shard takes {one} writes per second, and {SHARDS} take {all}")
     })
 }
 
 /// Returns the acknowledged writes per second.
-fn measure(driver: &mut Driver) -> Result<u64, Failure> {
-    driver.settle()?;
-    for node in driver.cluster.nodes() {
+fn measure(run: &mut Sharded) -> Result<u64, Failure> {
+    run.settle()?;
+    for node in run.cluster.nodes() {
         node.disk().set_speed(LIMITED);
     }
-    let writers = driver
+    let writers = run
         .board
         .tags
         .iter()
-        .map(|tag| write(driver.router(tag, MEASURED), tag.clone()));
-    let counts = driver.complete("the writers", join_all(writers))?;
-    for node in driver.cluster.ids() {
-        driver.cluster.reset_disk_speed(node);
+        .map(|tag| write(run.router(tag, MEASURED), tag.clone()));
+    let counts = run.complete("the writers", join_all(writers))?;
+    for node in run.cluster.ids() {
+        run.cluster.reset_disk_speed(node);
     }
     let rate = counts.iter().sum::<u64>() / MEASURED.as_secs();
-    let name = format!("writes per second, shards: {}", driver.shards().len());
-    driver.board.notes().counters.insert(name, rate);
+    let name = format!("writes per second, shards: {}", run.shards().len());
+    run.board.notes().counters.insert(name, rate);
     Ok(rate)
 }
 

@@ -277,7 +277,7 @@ impl Traffic {
     }
 }
 
-/// Lists keys of `node` in one of four ways. The driver checks that none is foreign.
+/// Lists keys of `node` in one of four ways. The run checks that none is foreign.
 pub(super) async fn list(router: &mut Router, node: NodeId, tag: &str) {
     let (began, slot) = (router.board.now(), slot(tag).to_string());
     let commands: [&[&str]; 4] = [

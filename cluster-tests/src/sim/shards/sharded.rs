@@ -19,7 +19,7 @@ use crate::sim::{Failure, Report, SimRng, Trace, lock, logs, panics};
 /// The limit of each wait: several of the longest faults in a row.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(90);
 
-pub(super) struct Driver {
+pub(super) struct Sharded {
     pub(super) cluster: Cluster,
     pub(super) groups: Groups,
     pub(super) faults: Faults,
@@ -27,7 +27,7 @@ pub(super) struct Driver {
     pub(super) rng: SimRng,
 }
 
-impl Driver {
+impl Sharded {
     /// Starts the nodes of shard 0.
     pub(super) fn new(
         plan: &Plan,
@@ -122,7 +122,7 @@ impl Driver {
         lack: &str,
         holds: impl Fn(&Self) -> bool,
     ) -> Result<(), Failure> {
-        self.wait(|driver| Ok(holds(driver).then_some(()).ok_or_else(|| lack.to_owned())))
+        self.wait(|run| Ok(holds(run).then_some(()).ok_or_else(|| lack.to_owned())))
     }
 
     /// Runs until `task` has ended on the machine of the clients.
