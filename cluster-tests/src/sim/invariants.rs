@@ -24,6 +24,7 @@
 //! after a power cut. Nodes with injected data loss are exempt ([`Invariants::exempt`]).
 
 mod chains;
+mod child;
 mod clocks;
 mod committed;
 mod ids;

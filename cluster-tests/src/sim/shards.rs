@@ -1,12 +1,12 @@
-//! Runs of a cluster that splits into shards. A [`World`](super::world::World) has one log, so these
-//! have a driver of their own on the same [`Cluster`](super::cluster::Cluster).
+//! Runs of a cluster that splits into shards. They add their own clients, faults and checks to a
+//! [`World`](super::world::World), which advances the nodes and checks the invariants of each shard.
 //!
 //! ```text
 //! script -> operator: split, cancel, add, remove, through the client port
-//!        -> Sharded: each tick -> Faults: aimed at the steps that nodes log
-//!                             -> Groups: the newest state of each shard, and its invariants
-//!                             <- Board <- clients, which follow MOVED or use the relay
-//!        -> end: calm, power cut of all nodes, last reads, history
+//!        -> Sharded: after each tick -> Faults: aimed at the steps that nodes log
+//!                                    -> Groups: the newest state of each shard, and its invariants
+//!                                    <- Board <- clients, which follow MOVED or use the relay
+//!        -> end: calm, power cut of all nodes, last reads, the history against each log
 //! ```
 
 mod backups;
@@ -16,6 +16,7 @@ mod end;
 mod faults;
 mod groups;
 mod listings;
+mod log_check;
 pub(super) mod mutants;
 mod operator;
 mod repeats;
@@ -102,7 +103,7 @@ impl ShardRun {
             .then(|| Schedule::draw(&SimRng::new(plan.seed).fork("schedule")));
         let mut run = Sharded::new(plan, trace, tag_count, schedule);
         let failure = script(&mut run).err();
-        let report = run.report(plan.seed);
+        let report = run.report();
         Outcome { report, failure }
     }
 }

@@ -12,22 +12,24 @@ mod end;
 mod logged;
 mod majority;
 mod numbers;
+mod replicas;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, NodeId};
 use kelp_seams::Clock;
 use tokio::sync::watch;
 
-use crate::history::KeysReport;
+use crate::history::{History, KeysReport};
 
 use super::cluster::Cluster;
 use super::facts::{Fact, Finder, Sample};
 use super::failure::Failure;
-use super::invariants::{CommittedLog, Invariants, Observed, Process};
+use super::invariants::{CommittedLog, Invariants};
 use super::nemesis::Nemesis;
-use super::node::SimNode;
 use super::plan::{FaultKind, Plan};
 use super::report::Outcome;
 use super::workload::{self, Env, EnvParts, Workload};
@@ -56,7 +58,8 @@ const FAULT_BREAK: Duration = Duration::from_secs(3);
 pub struct World {
     pub(super) plan: Plan,
     pub(super) cluster: Cluster,
-    invariants: Invariants,
+    /// Those of each shard that has run.
+    invariants: BTreeMap<GroupId, Invariants>,
     finder: Finder,
     /// The number of process exits already inspected.
     ends_seen: usize,
@@ -69,7 +72,7 @@ pub struct World {
     workloads: Vec<Arc<dyn Workload>>,
     env: Env,
     /// The coverage of the per-key check, once it has run.
-    keys: KeysReport,
+    pub(super) keys: KeysReport,
     stop: watch::Sender<bool>,
     rng: SimRng,
 }
@@ -119,7 +122,7 @@ impl World {
             plan,
             finder: Finder::default(),
             ends_seen: 0,
-            invariants: Invariants::new(cluster.trace().clone()),
+            invariants: [(FIRST_SHARD, Invariants::new(cluster.trace().clone()))].into(),
             cluster,
             nemeses: Vec::new(),
             active_faults: ActiveFaults::default(),
@@ -133,9 +136,14 @@ impl World {
         }
     }
 
-    /// All entries that some node has shown as committed.
+    /// All entries that some node of shard 0 has shown as committed.
     pub fn committed(&self) -> &CommittedLog {
-        self.invariants.committed()
+        self.committed_in(FIRST_SHARD)
+    }
+
+    /// The calls of all clients, and the faults.
+    pub fn history(&self) -> &History {
+        self.env.history()
     }
 
     /// How many operations of this kind were acknowledged so far.
@@ -241,7 +249,7 @@ impl World {
     }
 
     /// Runs one tick and all checks.
-    fn tick(&mut self) -> Result<(), Failure> {
+    pub(super) fn tick(&mut self) -> Result<(), Failure> {
         self.cluster.tick();
         self.mark_faults();
         let panics = panics::take();
@@ -258,41 +266,31 @@ impl World {
     }
 
     fn check_invariants(&mut self) -> Result<(), Failure> {
-        let nodes = self.cluster.nodes().filter(|node| node.is_up());
-        let replicas: Vec<_> = nodes
-            .map(|node| (node.id(), node.starts(), node.boot(), node.replica()))
-            .collect();
-        let processes: Vec<Process<'_>> = replicas
-            .iter()
-            .map(|(node, incarnation, boot, raft)| Process {
-                node: *node,
-                incarnation: *incarnation,
-                boot: *boot,
-                replica: raft.as_ref().map(|raft| raft as &dyn Observed),
-            })
-            .collect();
         for node in self.cluster.take_damaged() {
-            self.invariants.exempt(node);
+            for invariants in self.invariants.values_mut() {
+                invariants.exempt(node);
+            }
             self.env.give_up(node);
         }
         for node in self.cluster.departed() {
             self.env.give_up(*node);
             self.env.record_down(*node);
         }
-        self.invariants.check(self.cluster.now(), &processes)?;
-        let nodes = self.cluster.nodes().filter(|node| !node.is_frozen());
-        let shown: Vec<_> = nodes.filter_map(SimNode::shown_clock).collect();
-        self.invariants.check_clocks(self.cluster.now(), &shown)?;
-        self.find_facts();
+        self.check_replicas()?;
+        // The facts are about a single group.
+        if !self.plan.knobs.sharded {
+            self.find_facts();
+        }
         Ok(())
     }
 
     fn find_facts(&mut self) {
+        let invariants = &self.invariants[&FIRST_SHARD];
         let samples = self.cluster.nodes().filter_map(|node| {
             Some(Sample {
                 node: node.id(),
                 incarnation: node.starts(),
-                replica: *self.invariants.last_seen(node.id())?,
+                replica: *invariants.last_seen(node.id())?,
                 work: node.replica()?.inspect_work(),
                 torn_writes: node.disk().counters().torn_writes,
             })
@@ -301,7 +299,7 @@ impl World {
         let network = self.cluster.network();
         self.finder
             .observe(self.cluster.now(), network.is_cut(), &samples);
-        self.finder.follow(self.invariants.committed());
+        self.finder.follow(invariants.committed());
         for (_, exit) in &self.cluster.ended()[self.ends_seen..] {
             self.ends_seen += 1;
             if exit.damaged {
@@ -315,7 +313,9 @@ impl World {
 
     /// Allows a node that is rebuilt in its own directory to rejoin with the same id.
     pub fn renewed(&mut self, node: NodeId) {
-        self.invariants.renewed(node);
+        for invariants in self.invariants.values_mut() {
+            invariants.renewed(node);
+        }
     }
 
     /// Stops all clients after their current operations.

@@ -34,6 +34,7 @@ mod tests;
 use bytes::Bytes;
 use kelp_state::{LogIndex, Term};
 
+use super::operation::Operation;
 use super::recorder::History;
 use super::refused::Refused;
 use check::Checker;
@@ -81,7 +82,26 @@ pub fn check_log_order(
     history: &History,
     log: impl IntoIterator<Item = LoggedEntry>,
 ) -> Result<LogOrderReport, Refused> {
+    check_log_order_of_keys(history, log.into_iter().collect(), &|_| true)
+}
+
+/// Like [`check_log_order`], for a log that has only some keys. It ignores calls that name others.
+///
+/// # Errors
+/// The log does not explain a reply.
+pub fn check_log_order_of_keys(
+    history: &History,
+    log: Vec<LoggedEntry>,
+    has_key: &dyn Fn(&Bytes) -> bool,
+) -> Result<LogOrderReport, Refused> {
     let replay = Replay::of(log)?;
-    let calls = history.calls();
+    let mut calls = history.calls();
+    for call in &mut calls {
+        // The id of a call is its index, so it stays, as a kind that the checker ignores.
+        if !call.operation.keys().into_iter().all(has_key) {
+            let (workload, request) = Default::default();
+            call.operation = Operation::Redis { workload, request };
+        }
+    }
     Checker::new(&calls, &replay).check()
 }

@@ -26,7 +26,7 @@ pub(super) fn split(run: &mut Sharded) -> Result<(), Failure> {
 fn check_restore(run: &mut Sharded, shard: GroupId) -> Result<(), Failure> {
     let members = run.members(shard);
     let view = run.wait(|run| {
-        let raft = run.cluster.node(members[0]).replica();
+        let raft = run.world.cluster.node(members[0]).replica();
         Ok(raft
             .map(|raft| raft.state().view())
             .ok_or(format!("shard {shard} does not run")))
@@ -36,7 +36,8 @@ fn check_restore(run: &mut Sharded, shard: GroupId) -> Result<(), Failure> {
         .map_err(|error| Failure::Demand(error.to_string()))?;
     run.wait(|run| {
         let report_of = |node: &NodeId| {
-            run.cluster
+            run.world
+                .cluster
                 .node(*node)
                 .observe(|inside| (inside.backups)())?
         };
@@ -50,7 +51,7 @@ fn check_restore(run: &mut Sharded, shard: GroupId) -> Result<(), Failure> {
             .then_some(())
             .ok_or(format!("the backups of shard {shard}: {reports:?}")))
     })?;
-    let bucket = lock(&run.cluster.setup().backups)
+    let bucket = lock(&run.world.cluster.setup().backups)
         .clone()
         .expect("this run has a schedule")
         .bucket;
@@ -65,7 +66,7 @@ fn check_restore(run: &mut Sharded, shard: GroupId) -> Result<(), Failure> {
         role: RestoreAs::NewShard(shard),
         until: Some(Until::Revision(revision)),
         node: NodeId::new(1),
-        now: run.cluster.clock().wall(),
+        now: run.world.cluster.clock().wall(),
     };
     let (_, restored, _) = restore.run(bucket.frozen(), keys_of).map_err(failed)?;
     let difference = difference(&keys_of(&view), &restored);
@@ -87,6 +88,7 @@ fn check_pod(run: &mut Sharded, own: GroupId, node: NodeId) -> Result<(), Failur
     let request = AccessRequest::Standing { id: node.get() }.encode();
     let directory = run.wait(|run| {
         Ok(run
+            .world
             .cluster
             .node(node)
             .observe(|inside| inside.database.id())

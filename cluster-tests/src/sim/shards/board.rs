@@ -11,8 +11,8 @@ use kelp_seams::{Clock, Monotonic};
 use super::tables::TableChange;
 use crate::history::{History, ProcessId};
 use crate::sim::clock::WorldClock;
-use crate::sim::cluster::Cluster;
 use crate::sim::setup::{CLIENT_PORT, address};
+use crate::sim::world::World;
 use crate::sim::{Host, SimRng, lock};
 
 /// The start of each tag. It is long enough to be found in the keys of the engine.
@@ -58,7 +58,7 @@ pub(super) enum Observation {
 }
 
 impl Board {
-    pub(super) fn new(cluster: &Cluster, tag_count: usize) -> Self {
+    pub(super) fn new(world: &World, tag_count: usize) -> Self {
         let tag = |interval| {
             let mut tags = (0..u32::MAX).map(|number| format!("{TAG_START}{number}}}"));
             let tag = tags.find(|tag| slot_of(tag.as_bytes()) * tag_count / SLOT_COUNT == interval);
@@ -66,9 +66,9 @@ impl Board {
         };
         Self {
             tags: (0..tag_count).map(tag).collect(),
-            history: History::new(),
-            transport: cluster.network().transport(Host::Client(0)),
-            clock: cluster.clock().clone(),
+            history: world.history().clone(),
+            transport: world.cluster.network().transport(Host::Client(0)),
+            clock: world.cluster.clock().clone(),
             notes: Mutex::default(),
         }
     }

@@ -8,6 +8,7 @@ use kelp_raft::{GroupId, NodeId, StateView};
 
 use super::board::{TAG_START, slot};
 use super::groups::{Period, cover_all};
+use super::log_check;
 use super::sharded::Sharded;
 use super::traffic::{EXPIRING, PREFIXES, Traffic};
 use crate::history::{KeyLimits, check_keys};
@@ -37,13 +38,16 @@ impl Sharded {
         if self.rng.chance(700) {
             self.settle()?;
         }
-        self.cluster.kill_all(&self.cluster.ids(), Death::Power);
-        self.cluster.start_all();
+        self.world
+            .cluster
+            .kill_all(&self.world.cluster.ids(), Death::Power);
+        self.world.cluster.start_all();
         self.settle()?;
         for shard in self.shards() {
-            states::compare(&self.cluster, &self.members(shard)).map_err(Failure::Apart)?;
+            states::compare(&self.world.cluster, &self.members(shard)).map_err(Failure::Apart)?;
         }
         self.last_reads()?;
+        self.check_logs()?;
         self.check_history()
     }
 
@@ -64,7 +68,7 @@ impl Sharded {
             .iter()
             .flat_map(|shard| self.members(*shard))
             .collect();
-        let running = self.cluster.ids().into_iter().collect();
+        let running = self.world.cluster.ids().into_iter().collect();
         if let Some(node) = members.symmetric_difference(&running).next() {
             return Err(format!(
                 "node {node} runs and is in no shard, or the reverse"
@@ -103,6 +107,7 @@ impl Sharded {
         let (members, mut end) = (self.members(shard), None);
         for node in &members {
             let seen = self
+                .world
                 .cluster
                 .node(*node)
                 .observe(|inside| (inside.raft.status(), inside.raft.state().view()));
@@ -136,7 +141,20 @@ impl Sharded {
         })
     }
 
-    fn check_history(&self) -> Result<(), Failure> {
+    fn check_logs(&self) -> Result<(), Failure> {
+        let mut count = 0;
+        for shard in self.shards() {
+            let period = self.groups.newest(shard).expect("all shards are at rest");
+            let (history, log) = (self.world.history(), self.world.log_of(shard));
+            let found = log_check::check(history, &self.groups, shard, &period.served, log)?;
+            count += found.writes + found.reads;
+        }
+        let name = "replies checked against the logs".to_owned();
+        self.board.notes().counters.insert(name, count);
+        Ok(())
+    }
+
+    fn check_history(&mut self) -> Result<(), Failure> {
         let history = &self.board.history;
         for name in ["append", "counter"] {
             let workload = workload::named(name).expect("it is a general workload");
@@ -147,17 +165,13 @@ impl Sharded {
             })?;
         }
         // Appends of unknown outcome do not commute, so the search can take few of them.
-        let keys = check_keys(
+        self.world.keys = check_keys(
             history,
             KeyLimits {
                 open_max: 6,
                 ..KeyLimits::default()
             },
         )?;
-        let counts = keys
-            .named()
-            .map(|(name, count)| (format!("keys {name}"), count));
-        self.board.notes().counters.extend(counts);
         Ok(())
     }
 }

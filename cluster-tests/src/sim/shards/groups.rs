@@ -37,6 +37,8 @@ pub(super) struct Groups {
     periods: BTreeMap<GroupId, Vec<Period>>,
     /// The parent of each child, and its entry `suspend`.
     origins: BTreeMap<GroupId, (GroupId, LogIndex)>,
+    /// The first slot of each child that was planned.
+    pub(super) first_slots: BTreeMap<GroupId, u16>,
     pending: BTreeSet<GroupId>,
     pub(super) aborted: BTreeSet<GroupId>,
     acknowledged: Vec<TableChange>,
@@ -75,6 +77,14 @@ impl Groups {
     /// The children whose splits are not decided.
     pub(super) fn pending(&self) -> &BTreeSet<GroupId> {
         &self.pending
+    }
+
+    /// The shard that has logged entry `index` of `shard`: itself, or an ancestor.
+    pub(super) fn writer_of(&self, shard: GroupId, index: LogIndex) -> GroupId {
+        match self.origins.get(&shard) {
+            Some((parent, suspend)) if index <= *suspend => self.writer_of(*parent, index),
+            _ => shard,
+        }
     }
 
     /// Inspects all replicas.
@@ -223,6 +233,9 @@ impl Groups {
         let Some(map) = self.map().cloned() else {
             return Ok(());
         };
+        for (_, split) in map.splits() {
+            self.first_slots.insert(split.child, split.first_slot);
+        }
         let pending = map.splits().map(|(_, split)| split.child).collect();
         let before = std::mem::replace(&mut self.pending, pending);
         for child in before.difference(&self.pending) {

@@ -23,8 +23,8 @@ impl Sharded {
 
     /// Plans a split, with faults at its steps.
     pub(super) fn split(&mut self, parent: GroupId, at: Option<u16>) -> Result<(), Failure> {
-        self.faults.aim(self.cluster.now());
-        let newest = self.cluster.newest_id();
+        self.faults.aim(self.world.cluster.now());
+        let newest = self.world.cluster.newest_id();
         let request = |run: &Self| {
             let members = run.next_members().take(run.members(parent).len()).collect();
             let request = SplitRequest::Split {
@@ -35,7 +35,7 @@ impl Sharded {
             };
             (run.any_shard(), AccessRequest::Shards(request).encode())
         };
-        self.insist(request, |run| run.cluster.newest_id() > newest)
+        self.insist(request, |run| run.world.cluster.newest_id() > newest)
     }
 
     /// Asks once for an abort. The commit may come first.
@@ -94,8 +94,8 @@ impl Sharded {
                 join_within_ms: None,
             })
         };
-        let newest = self.cluster.newest_id();
-        self.insist(add, |run| run.cluster.newest_id() > newest)?;
+        let newest = self.world.cluster.newest_id();
+        self.insist(add, |run| run.world.cluster.newest_id() > newest)?;
         let gone = *self.rng.pick(&before);
         let remove = RequestedChange::Remove {
             id: gone.get(),
@@ -117,9 +117,10 @@ impl Sharded {
     fn next_members(&self) -> impl Iterator<Item = RequestedMember> {
         let assigned = self.groups.map().map(|map| map.newest_node);
         let newest = assigned
-            .max(self.cluster.newest_id())
+            .max(self.world.cluster.newest_id())
             .map_or(0, NodeId::get);
-        (newest + 1..u16::MAX).map(|id| (&self.cluster.setup().learner(NodeId::new(id))).into())
+        (newest + 1..u16::MAX)
+            .map(|id| (&self.world.cluster.setup().learner(NodeId::new(id))).into())
     }
 
     fn insist(
@@ -146,6 +147,7 @@ impl Sharded {
     ) -> Result<Result<String, String>, Failure> {
         let node = *self.rng.pick(&self.members(shard));
         let client = self
+            .world
             .cluster
             .clients()
             .inside(|| self.board.client(node, &self.rng));

@@ -80,7 +80,7 @@ pub(super) fn check_order(run: &mut Sharded, node: NodeId) -> Result<(), Failure
         run.router("order", SECOND),
         second.clone(),
     );
-    run.cluster.clients().spawn(async move {
+    run.world.cluster.clients().spawn(async move {
         // Only a script that was seen to write is pipelined.
         let staying = format!("{second}0");
         let [seen, script] =
@@ -122,12 +122,13 @@ pub(super) fn check_broken_relay(
         })
     };
     read(run)?;
-    run.cluster
+    run.world
+        .cluster
         .clients()
         .spawn(ask(run.router("broken relay", 9 * SECOND), "INCR").map(drop));
     for is_frozen in [true, false] {
         for node in child {
-            run.cluster.freeze(*node, is_frozen);
+            run.world.cluster.freeze(*node, is_frozen);
         }
         run.pass(5 * SECOND / 2)?;
     }
@@ -150,7 +151,7 @@ pub(super) fn log(
     run.wait(|run| {
         for node in nodes {
             let (entry, replies) = (entry_of(sender, commands), replies.clone());
-            run
+            run.world
                 .cluster
                 .node(*node)
                 .spawn_inside(|inside| async move {
@@ -172,7 +173,7 @@ pub(super) fn log(
     })
 }
 
-fn entry_of(sender: u16, commands: &[Command]) -> EntryBuilder {
+pub(super) fn entry_of(sender: u16, commands: &[Command]) -> EntryBuilder {
     let (mut batch, mut entry) = (SubBatchBuilder::new(), EntryBuilder::new());
     for command in commands {
         batch.append(command).expect("the command is small");

@@ -78,7 +78,7 @@ pub(super) fn growth(run: &mut Sharded) -> Result<(), Failure> {
 pub(super) fn prepare(run: &mut Sharded) -> Result<(), Failure> {
     run.enable_slot_rule()?;
     run.wait(|run| {
-        let (router, node) = (run.router("database 1", SECOND), run.cluster.ids()[0]);
+        let (router, node) = (run.router("database 1", SECOND), run.world.cluster.ids()[0]);
         run.complete("a write to database 1", async move {
             let options = RequestOptions {
                 database: 1,
@@ -108,7 +108,7 @@ pub(super) fn grow(run: &mut Sharded, count: usize) -> Result<(), Failure> {
 }
 
 pub(super) fn start_clients(run: &mut Sharded) -> Result<(), Failure> {
-    let clients = run.cluster.clients();
+    let clients = run.world.cluster.clients();
     for millis in CLIENT_MILLIS {
         let router = run.router(&format!("client {millis}"), Duration::from_millis(millis));
         clients.spawn(Traffic::new(router).run());

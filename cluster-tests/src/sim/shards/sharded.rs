@@ -1,4 +1,4 @@
-//! Advances a sharded cluster tick by tick, with its faults and checks.
+//! A world with shards: what follows each of its ticks, and how scripts wait.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -12,15 +12,15 @@ use super::groups::Groups;
 use super::router::Router;
 use crate::history::Call;
 use crate::sim::backups::Schedule;
-use crate::sim::cluster::Cluster;
 use crate::sim::plan::Plan;
-use crate::sim::{Failure, Report, SimRng, Trace, lock, logs, panics};
+use crate::sim::world::World;
+use crate::sim::{Failure, Report, SimRng, Trace, lock, logs};
 
 /// The limit of each wait: several of the longest faults in a row.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(90);
 
 pub(super) struct Sharded {
-    pub(super) cluster: Cluster,
+    pub(super) world: World,
     pub(super) groups: Groups,
     pub(super) faults: Faults,
     pub(super) board: Arc<Board>,
@@ -35,23 +35,24 @@ impl Sharded {
         tag_count: usize,
         schedule: Option<Schedule>,
     ) -> Self {
-        panics::watch();
         let rng = SimRng::new(plan.seed);
-        let mut cluster = Cluster::new(
-            plan.knobs.clone(),
-            None,
-            &rng.fork("cluster"),
+        // A process has one subscriber, and this run needs the one with a listener.
+        let mut world = World::new(
+            Plan {
+                log: None,
+                ..plan.clone()
+            },
             trace.clone(),
         );
+        let cluster = &world.cluster;
         let faults = Faults::new(plan, rng.fork("aimed faults"));
         logs::subscribe(plan.log, Some(faults.listener()), cluster.clock().clone())
             .expect("a process has one run");
-        cluster.network().set_profile(plan.profile);
         *lock(&cluster.setup().backups) = schedule;
-        cluster.start_all();
+        world.start();
         Self {
-            board: Arc::new(Board::new(&cluster, tag_count)),
-            cluster,
+            board: Arc::new(Board::new(&world, tag_count)),
+            world,
             groups: Groups::default(),
             faults,
             rng: rng.fork("script"),
@@ -74,7 +75,7 @@ impl Sharded {
     pub(super) fn members(&self, shard: GroupId) -> Vec<NodeId> {
         match self.groups.map() {
             Some(map) => map.shards[&shard].members.keys().copied().collect(),
-            None => self.cluster.setup().nodes().collect(),
+            None => self.world.cluster.setup().nodes().collect(),
         }
     }
 
@@ -87,8 +88,8 @@ impl Sharded {
         time_max: Duration,
         holds: impl Fn(&Self) -> bool,
     ) -> Result<(), Failure> {
-        let until = self.cluster.now() + time_max;
-        while self.cluster.now() < until && holds(self) {
+        let until = self.world.cluster.now() + time_max;
+        while self.world.cluster.now() < until && holds(self) {
             self.tick()?;
         }
         Ok(())
@@ -104,11 +105,11 @@ impl Sharded {
         &mut self,
         mut find: impl FnMut(&mut Self) -> Result<Result<T, String>, Failure>,
     ) -> Result<T, Failure> {
-        let until = self.cluster.now() + WAIT_MAX;
+        let until = self.world.cluster.now() + WAIT_MAX;
         loop {
             match find(self)? {
                 Ok(found) => return Ok(found),
-                Err(lack) if self.cluster.now() >= until => {
+                Err(lack) if self.world.cluster.now() >= until => {
                     return Err(Failure::Demand(format!("after {WAIT_MAX:?}: {lack}")));
                 }
                 Err(_) => self.tick()?,
@@ -132,19 +133,22 @@ impl Sharded {
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
         let (sender, receiver) = mpsc::channel();
-        self.cluster
+        self.world
+            .cluster
             .clients()
             .spawn(async move { drop(sender.send(task.await)) });
         self.wait(|_| Ok(receiver.try_recv().map_err(|_| format!("no end of {name}"))))
     }
 
-    pub(super) fn report(&self, seed: u64) -> Report {
+    pub(super) fn report(&self) -> Report {
         let count = |has: fn(&Call) -> bool| {
             self.board
                 .history
                 .with_calls(|calls| calls.iter().map(|call| u64::from(has(call))).sum())
         };
-        let mut counters = self.board.notes().counters.clone();
+        let report = self.world.report();
+        let mut counters = report.counters;
+        counters.extend(self.board.notes().counters.clone());
         counters.insert(
             "splits committed".to_owned(),
             self.shards().len() as u64 - 1,
@@ -154,8 +158,7 @@ impl Sharded {
             self.groups.aborted.len() as u64,
         );
         Report {
-            virtual_ms: self.cluster.now().as_nanos() / 1_000_000,
-            nodes: u16::try_from(self.cluster.ids().len()).expect("each node has an id"),
+            nodes: u16::try_from(self.world.cluster.ids().len()).expect("each node has an id"),
             operations: [
                 count(|_| true),
                 count(|call| call.reply().is_some()),
@@ -165,30 +168,32 @@ impl Sharded {
             faults: self.faults.by_kind.clone(),
             facts: self.faults.by_step.clone(),
             counters,
-            history: self.board.history.to_jsonl(),
-            ..Report::none(seed, self.cluster.trace())
+            ..report
         }
     }
 
     fn tick(&mut self) -> Result<(), Failure> {
-        self.board.notes().nodes = self.cluster.ids();
-        self.cluster.tick();
-        if let Some(first) = panics::take().into_iter().next() {
-            return Err(Failure::Panic(first));
-        }
-        if let Some((node, exit)) = self.cluster.ended().iter().find(|(_, exit)| !exit.removed) {
+        self.board.notes().nodes = self.world.cluster.ids();
+        self.world.tick()?;
+        if let Some((node, exit)) = self
+            .world
+            .cluster
+            .ended()
+            .iter()
+            .find(|(_, exit)| !exit.removed)
+        {
             return Err(Failure::Demand(format!(
                 "node {node} has exited: {}",
                 exit.reason
             )));
         }
-        self.groups.check(&self.cluster)?;
+        self.groups.check(&self.world.cluster)?;
         let observations = std::mem::take(&mut self.board.notes().observations);
         for observation in observations {
             self.groups.verify(observation)?;
         }
         self.start_new_nodes();
-        self.faults.step(&mut self.cluster, &self.groups);
+        self.faults.step(&mut self.world.cluster, &self.groups);
         Ok(())
     }
 
@@ -198,7 +203,7 @@ impl Sharded {
             return;
         };
         for (shard, node, _) in map.nodes() {
-            if self.cluster.has(node) || self.cluster.departed().contains(&node) {
+            if self.world.cluster.has(node) || self.world.cluster.departed().contains(&node) {
                 continue;
             }
             let parent = map.parent_of(shard);
@@ -206,14 +211,14 @@ impl Sharded {
             let has_added = |status: &RaftStatus| {
                 status.members.contains_key(&node) && status.members_since <= status.committed
             };
-            if parent.is_some() || self.cluster.statuses().values().any(has_added) {
+            if parent.is_some() || self.world.cluster.statuses().values().any(has_added) {
                 let mut seeds = [
                     self.members(FIRST_SHARD),
                     self.members(parent.unwrap_or(shard)),
                 ]
                 .concat();
                 seeds.retain(|seed| *seed < node);
-                self.cluster.join(node, seeds);
+                self.world.cluster.join(node, seeds);
             }
         }
     }

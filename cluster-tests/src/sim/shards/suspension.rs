@@ -20,16 +20,16 @@ use crate::sim::{Cut, Failure};
 pub(super) fn hold(run: &mut Sharded) -> Result<(), Failure> {
     prepare(run)?;
     start_clients(run)?;
-    let old = run.cluster.ids();
+    let old = run.world.cluster.ids();
     let early = EarlyWrite::make(run, &old)?;
     run.split(FIRST_SHARD, None)?;
-    let new = run.cluster.ids().split_off(old.len());
+    let new = run.world.cluster.ids().split_off(old.len());
     for node in &new {
-        run.cluster.node_mut(*node).skew(3_600_000);
+        run.world.cluster.node_mut(*node).skew(3_600_000);
     }
     recover_copy(run, old[0])?;
     await_suspension(run, FIRST_SHARD)?;
-    run.cluster.freeze(new[0], true);
+    run.world.cluster.freeze(new[0], true);
     read_from_lagging(run, &old)?;
     early.repeat_in_parent(run, &old)?;
     repeats::check_order(run, old[0])?;
@@ -41,7 +41,7 @@ pub(super) fn hold(run: &mut Sharded) -> Result<(), Failure> {
         _ => {}
     }
     let listing = keep_listing(run);
-    run.cluster.freeze(new[0], false);
+    run.world.cluster.freeze(new[0], false);
     run.await_decisions()?;
     run.pass(SECOND / 4)?;
     drop(listing);
@@ -60,11 +60,11 @@ pub(super) fn hold(run: &mut Sharded) -> Result<(), Failure> {
 /// Recovers a copy of a disk that has the plan, and will never learn whether the child serves.
 fn recover_copy(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
     run.until("a member lacks the plan", |run| {
-        let replica = run.cluster.node(node).replica();
+        let replica = run.world.cluster.node(node).replica();
         // The new nodes are added after the plan is committed.
         replica.is_some_and(|raft| raft.shard_state().is_some() && raft.status().members.len() > 3)
     })?;
-    let served = copies::recover(&run.cluster, node).and_then(|database| {
+    let served = copies::recover(&run.world.cluster, node).and_then(|database| {
         let state = StateReader::open(&database, FIRST_SHARD)?
             .view()
             .shard_state()?;
@@ -81,20 +81,20 @@ fn recover_copy(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
 fn read_from_lagging(run: &mut Sharded, parent: &[NodeId]) -> Result<(), Failure> {
     for node in parent.iter().copied() {
         faults::set(
-            &mut run.cluster,
+            &mut run.world.cluster,
             FaultKind::Isolation,
             &[node],
             Some(Cut::Late),
         );
         let mut router = run.router("lagging", 3 * SECOND);
         let key = run.board.tags.last().expect("a run has tags").clone();
-        run.cluster.clients().spawn(async move {
+        run.world.cluster.clients().spawn(async move {
             drop(router.call_about(node, &key, &["GET", &key]).await);
         });
     }
     // Less than an election timeout.
     run.pass(SECOND / 20)?;
-    run.cluster.network().heal_all();
+    run.world.cluster.network().heal_all();
     Ok(())
 }
 
@@ -114,10 +114,10 @@ fn ask_while_suspended(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
 /// node of parent and child gets a client that hardly pauses.
 fn keep_listing(run: &Sharded) -> Arc<()> {
     let listing = Arc::new(());
-    for node in run.cluster.ids() {
+    for node in run.world.cluster.ids() {
         let mut router = run.router(&format!("listings {node}"), 3 * SECOND);
         let listing = Arc::downgrade(&listing);
-        run.cluster.clients().spawn(async move {
+        run.world.cluster.clients().spawn(async move {
             while listing.strong_count() > 0 {
                 let tag = router.any_tag();
                 list(&mut router, node, &tag).await;

@@ -52,7 +52,7 @@ pub(super) fn compare(run: &mut Sharded) -> Result<(), Failure> {
 /// Returns the acknowledged writes per second.
 fn measure(run: &mut Sharded) -> Result<u64, Failure> {
     run.settle()?;
-    for node in run.cluster.nodes() {
+    for node in run.world.cluster.nodes() {
         node.disk().set_speed(LIMITED);
     }
     let writers = run
@@ -61,8 +61,8 @@ fn measure(run: &mut Sharded) -> Result<u64, Failure> {
         .iter()
         .map(|tag| write(run.router(tag, MEASURED), tag.clone()));
     let counts = run.complete("the writers", join_all(writers))?;
-    for node in run.cluster.ids() {
-        run.cluster.reset_disk_speed(node);
+    for node in run.world.cluster.ids() {
+        run.world.cluster.reset_disk_speed(node);
     }
     let rate = counts.iter().sum::<u64>() / MEASURED.as_secs();
     let name = format!("writes per second, shards: {}", run.shards().len());

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{World, logged};
+use kelp_raft::shard::FIRST_SHARD;
+
+use super::World;
 use crate::history::{KeyLimits, check_keys, check_log_order};
 use crate::sim::{Failure, states, workload};
 
@@ -106,8 +108,7 @@ impl World {
             self.env.verify(&**workload)?;
         }
         let history = self.env.history();
-        let committed = self.invariants.committed().iter();
-        check_log_order(history, committed.map(logged::entry))?;
+        check_log_order(history, self.log_of(FIRST_SHARD))?;
         self.keys = check_keys(history, KeyLimits::default())?;
         let (checked, passed_over) = (self.keys.keys, self.keys.passed_over);
         if passed_over > checked / CHECKED_PER_SKIPPED {

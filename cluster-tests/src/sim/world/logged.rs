@@ -1,13 +1,20 @@
 //! The committed log as the checker of histories reads it.
 
 use bytes::Bytes;
-use kelp_raft::{InspectedPayload, Term};
+use kelp_raft::{GroupId, InspectedPayload, Term};
 
+use super::World;
 use crate::history::LoggedEntry;
 use crate::sim::invariants::CommittedEntry;
 
-/// A committed entry as the checker of histories reads it.
-pub(super) fn entry(entry: &CommittedEntry) -> LoggedEntry {
+impl World {
+    /// The committed log of a shard, as the checker of histories reads it.
+    pub fn log_of(&self, shard: GroupId) -> Vec<LoggedEntry> {
+        self.committed_in(shard).iter().map(entry).collect()
+    }
+}
+
+fn entry(entry: &CommittedEntry) -> LoggedEntry {
     LoggedEntry {
         index: entry.position.index,
         term: Term::new(entry.position.term.term),
