@@ -26,14 +26,14 @@ declare -rA stage_inputs=(
     ['backups']="node/backup node/transfer node/cli/src/transfer* node/cli/src/host/restore* raft/redis/src/rdb* raft/state/src/lineage* raft/src/replica* storage/src/database/backup* $server/replica/backups* $server/ports/services/backup* $checks/backups $checks/support/programs.py $checks/support/rdb_boundaries.py"
     ['helm-templates']="deploy/helm deploy/prometheus/rules deploy/grafana/dashboards $checks/helm"
     ['engine-instructions']="storage cluster-tests/tools $checks/engine-instructions"
-    ['chaos']="storage raft/src raft/state $server/replica* $server/node* cluster-tests/src/chaos* cluster-tests/tools scripts/chaos"
+    ['chaos']="storage raft/src raft/state $server/replica* $server/node* node/verify node/workloads/src/bulk* node/cli/src/verify* scripts/chaos"
     # All code that these separate crates are built from, so that no change of the result goes unseen.
     ['tool-lints']="scripts/deploy-check $checks/history-oracle $checks/clients/redis-rs cluster-tests/kit node/history storage raft client clippy.toml"
 )
 
 # `seeds` stands for seeds-1 to seeds-10, and `upgrade` for the upgrade from each release.
 declare -rA part_inputs=(
-    ['tests']="$simulator scripts/bench scripts/fuzz scripts/xtask docs deploy README.md"
+    ['tests']="$simulator scripts/chaos scripts/bench scripts/fuzz scripts/xtask docs deploy README.md"
     ['api']="$program cluster-tests/kit cluster-tests/shims scripts/fuzz scripts/xtask $checks/api $checks/support"
     ['crashes']="storage $checks/crashes"
     ['orders']="storage $checks/orders"
@@ -47,12 +47,12 @@ declare -rA part_inputs=(
     ['backup-seeds']="$simulator $checks/backup-seeds $checks/simulator"
     ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
     ['shards']="$program $checks/shards $checks/clients $checks/support"
-    ['members']="$simulator scripts/chaos"
+    ['members']="$program scripts/chaos"
     ['alerts']="$simulator $metrics"
     ['helm']="$program deploy $checks/helm $checks/support"
     ['arm64']="$program $checks/arm64 $checks/support"
     ['other-systems']="$simulator scripts/bench scripts/fuzz scripts/xtask $checks/other-systems"
-    ['portable']="$simulator scripts/bench scripts/fuzz scripts/xtask docs deploy README.md $checks/portable"
+    ['portable']="$simulator scripts/chaos scripts/bench scripts/fuzz scripts/xtask docs deploy README.md $checks/portable"
     ['clocks']="$program $checks/clocks $checks/support"
     ['large-backup']="$program $checks/backups $checks/support"
     ['packages']="$program deploy docs *.md LICENSE* .dockerignore scripts/xtask $checks/packages $checks/containers $checks/production $checks/program"

@@ -2,8 +2,6 @@
 //!
 //! [`sim`] runs complete nodes in one process with a seed and a virtual clock. [`history`] records
 //! and checks client histories. [`DevCluster`] starts `kelp dev` and kills and restarts its nodes.
-//! [`Ledger`] checks reads against acknowledged writes. [`chaos`] combines these two, for the tests
-//! in `tests/` and the `chaos` binary.
 
 #![expect(
     clippy::disallowed_methods,
@@ -11,11 +9,8 @@
 )]
 
 pub mod alerts;
-pub mod chaos;
-mod ledger;
 pub mod sim;
 mod system;
 
 pub use kelp_history as history;
 pub use kelp_test_kit::{DevCluster, kelp_program};
-pub use ledger::{Effect, Ledger, Outcome, Violation};

@@ -1,44 +1,51 @@
-//! Real processes, killed as `kill -9` does while they are written to.
+//! `scripts/chaos`: real processes, killed as `kill -9` does while they are written to.
 
-use std::time::Duration;
+use std::process::Command;
 
-use kelp_cluster_tests::chaos::{self, ChaosOptions};
-use kelp_test_kit::{kelp_program, quick_or_full};
+use kelp_test_kit::{Run, kelp_program, quick_or_full};
 
 /// Leaders and others, now and then all at once; half of them come back with a torn log.
-const ROUNDS_FULL: u32 = 7;
+const ROUNDS_FULL: usize = 7;
 
-#[tokio::test]
-async fn nothing_acknowledged_is_lost_when_nodes_are_killed_under_load() {
-    let directory = tempfile::tempdir().unwrap();
+fn chaos(options: &str) -> Run {
+    let directory = tempfile::tempdir().expect("there is a temporary folder");
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos"));
+    command
+        .arg("--kelp")
+        .arg(kelp_program().expect("it is built"));
+    command.arg("--dir").arg(directory.path());
+    Run::of(command.args(options.split(' ')), b"").expect("the script starts")
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_when_nodes_are_killed_under_load() {
     let rounds = quick_or_full(2, ROUNDS_FULL);
-    let least = |in_full_run: u32| u64::from(in_full_run * rounds / ROUNDS_FULL);
-    let options = ChaosOptions {
-        program: kelp_program().unwrap(),
-        directory: directory.path().join("cluster"),
-        rounds,
-        writers: 12,
-        keys_per_writer: 20,
-        value_bytes: 100,
-        fill: false,
-        calm: Duration::from_millis(500),
-        seed: 7,
-    };
-    let report = chaos::run(&options, |line| println!("{line}"))
-        .await
-        .unwrap();
-    assert_eq!(report.violations, []);
-    assert_eq!(report.additions.unknown, 0, "each addition was answered");
-    assert!(
-        report.additions.acknowledged > least(100),
-        "{:?}",
-        report.additions
-    );
-    let torn = report.rounds.iter().any(|round| !round.torn.is_empty());
-    assert!(torn, "a torn log was among the rounds");
-    assert!(
-        report.ledger.acknowledged_count() > least(1000),
-        "there was load: {:?}",
-        report.rounds
+    let run = chaos(&format!(
+        "--rounds {rounds} --writers=12 --keys 20 --fill --calm .5 --seed 7"
+    ));
+    let text = run.text();
+    assert!(run.is_success(), "{text}");
+    assert_eq!(text.matches("did not answer").count(), rounds, "{text}");
+    assert!(text.contains("(leader), and tear the log"), "{text}");
+    let summary = text.lines().find(|line| line.starts_with("bulk:")).unwrap();
+    let counts: Vec<usize> = summary.split(' ').flat_map(str::parse).collect();
+    let [writes, _, increments, unknown_increments] = counts.try_into().unwrap();
+    assert!(writes > 1000 * rounds / ROUNDS_FULL, "{summary}");
+    assert!(increments > 100 * rounds / ROUNDS_FULL, "{summary}");
+    assert_eq!(unknown_increments, 0, "each increment was answered");
+}
+
+#[test]
+fn a_malformed_option_gives_2_and_a_failed_run_1() {
+    let codes = [
+        "--help",
+        "--value-bytes 5",
+        "--rounds many",
+        "--seed",
+        "--quake",
+    ];
+    assert_eq!(
+        codes.map(|line| chaos(line).code),
+        [0, 1, 2, 2, 2].map(Some)
     );
 }

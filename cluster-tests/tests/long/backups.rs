@@ -8,7 +8,6 @@ use std::fs;
 
 use bytes::Bytes;
 use kelp_client::{Client, ScanOptions};
-use kelp_cluster_tests::{Effect, Ledger, Outcome};
 use kelp_test_kit::{
     DevCluster, Kelp, Metrics, Signal, eventually, free_ports, redis_line, wait_until,
 };
@@ -116,23 +115,30 @@ fn files_in(kelp: &Kelp, folder: &str) -> Vec<std::path::PathBuf> {
 }
 
 /// Puts and deletes 40 keys at a time, so that entries hold many commands.
-async fn write_rounds(client: &Client, ledger: &mut Ledger, rounds: std::ops::Range<u32>) {
+async fn write_rounds(
+    client: &Client,
+    written: &mut BTreeMap<Bytes, Bytes>,
+    rounds: std::ops::Range<u32>,
+) {
     for round in rounds {
         let writes = (0..40).map(async |number: u32| {
             let key = Bytes::from(format!("key{}", (round * 7 % 5) * 40 + number));
             let value = Bytes::from(format!("{round}.{number}"));
             if (round + number).is_multiple_of(9) {
                 client.delete(key.clone()).await.expect("it is served");
-                return (key, Effect::Delete);
+                return (key, None);
             }
             client
                 .put(key.clone(), value.clone())
                 .await
                 .expect("it is served");
-            (key, Effect::Put(value))
+            (key, Some(value))
         });
-        for (key, effect) in futures_util::future::join_all(writes).await {
-            ledger.record(&key, &effect, Outcome::Acknowledged);
+        for (key, value) in futures_util::future::join_all(writes).await {
+            match value {
+                Some(value) => written.insert(key, value),
+                None => written.remove(&key),
+            };
         }
     }
 }
@@ -142,16 +148,16 @@ async fn the_moment_before_a_flushall_is_restored_across_a_change_of_leader() {
     let (kelp, cluster) = start(3, &[("KELP_BACKUP_TO", "STORE")]);
     until_archived(&kelp, put(&kelp, "key0")).await;
     let leader = json(&kelp, "status")["leader"].as_u64().unwrap();
-    let (leader, mut ledger) = (u16::try_from(leader).unwrap(), Ledger::new());
+    let (leader, mut written) = (u16::try_from(leader).unwrap(), BTreeMap::new());
     let survivor = cluster.node(leader % 3 + 1).unwrap();
     let client = client_of(&survivor.client);
-    write_rounds(&client, &mut ledger, 0..20).await;
+    write_rounds(&client, &mut written, 0..20).await;
     cluster.kill(&[leader]).await.unwrap();
     report_when(&survivor.client, |report| {
         report.leader.is_some_and(|new| new != leader)
     })
     .await;
-    write_rounds(&client, &mut ledger, 20..40).await;
+    write_rounds(&client, &mut written, 20..40).await;
     let before = contents(&client).await;
     assert_eq!(
         redis_line(survivor.resp.as_ref().unwrap(), "FLUSHALL").unwrap(),
@@ -166,7 +172,7 @@ async fn the_moment_before_a_flushall_is_restored_across_a_change_of_leader() {
         .unwrap();
     let revision = flush.rsplit_once("after revision ").expect(flush).1.trim();
     let found = restored(&kelp, &format!("--until {revision}")).await;
-    assert_eq!(ledger.check_all(&found), []);
+    assert_eq!(found, written);
     assert_eq!(found, before);
     assert_eq!(restored_keys(&kelp, "").await, ["later"]);
     assert_eq!(files_in(&kelp, "store/generations").len(), 1);

@@ -4,6 +4,9 @@ mod folder;
 mod hook;
 mod local;
 mod session;
+mod stress;
+mod torn_tail;
+mod usage;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,13 +17,14 @@ use kelp_client::Consistency;
 use kelp_command::{Exit, Failure};
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_server::config::quantity::parse_duration;
-use kelp_verify::{FaultKind, workload_names};
+use kelp_verify::{FaultKind, Sequence, workload_names};
 use kelp_workloads::Target;
 
 use crate::base::{ClientArgs, Context};
 use folder::Folder;
 use hook::HookProgram;
 use session::{Existing, Options};
+use stress::StressArgs;
 
 const TIME: Duration = Duration::from_mins(1);
 const SELF_TEST_TIME: Duration = Duration::from_secs(15);
@@ -82,6 +86,8 @@ pub(super) struct VerifyArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
+    stress: StressArgs,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -96,6 +102,7 @@ Examples:
   kelp verify                                  three nodes, all workloads and faults, one minute
   kelp verify --nodes 5 --time 10m --workloads bank,lock --faults kill,partition
   kelp verify --shards 4                       splits three times, each under a fault
+  kelp verify --writers 24 --rounds 20         kills and torn logs under a heavy load
   kelp verify --endpoints A:4800,B:4800,C:4800 --certs DIR --hook ./faults.sh
   kelp verify --redis 127.0.0.1:6379           any Redis server
   kelp verify --self-test                      shows that the checks can fail
@@ -168,6 +175,11 @@ pub(super) fn run(args: &VerifyArgs, context: Context<'_>) -> Result<Exit, Failu
             "--shards, --nodes and --self-test are for its own cluster: leave out --endpoints",
         ));
     }
+    if !is_own && args.stress.stress().is_some() {
+        return Err(Failure::usage(
+            "--writers is for its own cluster: leave out --endpoints and --redis",
+        ));
+    }
     let mut options = args.options(is_own, has_endpoints)?;
     options.output = args.client.output().or(above.output()).unwrap_or_default();
     let existing = (!is_own)
@@ -187,7 +199,9 @@ impl VerifyArgs {
                 "--time must be at least 1s, and --hook-timeout above 0",
             ));
         }
-        if time.as_secs().saturating_mul(self.rate.into()) > CALLS_MAX {
+        let stress = self.stress.stress();
+        let longest = stress.map_or(time, |own| own.time().max(time));
+        if longest.as_secs().saturating_mul(self.rate.into()) > CALLS_MAX {
             let millions = CALLS_MAX / 1_000_000;
             return Err(Failure::usage(format!(
                 "a run holds at most {millions} million calls: lower --time or --rate"
@@ -209,6 +223,7 @@ impl VerifyArgs {
         Ok(Options {
             nodes: self.nodes.unwrap_or(3),
             shards,
+            stress,
             time,
             rate: self.rate,
             seed: self
@@ -224,13 +239,19 @@ impl VerifyArgs {
                 prefix: format!("kelp-verify/{{{name}}}/"),
                 database: self.database,
                 redis_database: self.database,
-                // After a split, a client does not know which node it reaches.
-                reports_down: is_own && shards == 1,
+                // After a split or a replacement, a client does not know which node it reaches.
+                reports_down: is_own
+                    && shards == 1
+                    && self.sequence() != Some(Sequence::Replacement),
                 stale_reads: self.self_test.then_some(SELF_TEST_AGE),
                 ..Target::default()
             },
             name,
         })
+    }
+
+    fn sequence(&self) -> Option<Sequence> {
+        self.stress.stress()?.sequence
     }
 
     fn fault_kinds(&self, is_own: bool, has_endpoints: bool) -> Result<Vec<FaultKind>, Failure> {
@@ -242,6 +263,9 @@ impl VerifyArgs {
         if self.faults.is_empty() {
             kinds = match (is_own, &self.hook) {
                 _ if self.self_test => vec![Partition],
+                _ if self.sequence() == Some(Sequence::Rounds(0)) => Vec::new(),
+                _ if self.sequence() == Some(Sequence::Replacement) => vec![Kill, Members],
+                _ if self.sequence().is_some() => vec![Kill],
                 (true, _) => FaultKind::ALL.into(),
                 (false, Some(_)) if has_endpoints => vec![Kill, Halt, Partition, OneWay, Clock],
                 // Redis does not show whether a cut has had an effect, unless it fails over.

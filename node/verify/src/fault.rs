@@ -123,6 +123,24 @@ pub trait Nemesis {
         Vec::new()
     }
 
+    /// Appends half a frame to the log of a node that is down.
+    ///
+    /// # Errors
+    /// One line that says why it has failed.
+    fn tear_log(&mut self, node: u16) -> Result<(), String> {
+        Err(format!("the files of n{node} are out of reach"))
+    }
+
+    /// A line about the memory and the files of each node, if it sees processes.
+    fn usage(&self) -> LocalBoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// All nodes but those that were removed and have exited. One that can add nodes must know them.
+    fn members(&self) -> NewShard {
+        NewShard::default()
+    }
+
     /// Plans a split that moves the keys of the run, and starts its nodes.
     fn split(&mut self) -> LocalBoxFuture<'_, Result<NewShard, String>> {
         Box::pin(async { Err("these servers cannot be split".to_owned()) })
@@ -134,7 +152,7 @@ pub trait Nemesis {
     }
 }
 
-/// The nodes of a split, in the order of their ids.
+/// The nodes of a shard, in the order of their ids.
 #[derive(Debug, Default)]
 pub struct NewShard {
     /// Their ids.

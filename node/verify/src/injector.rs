@@ -1,5 +1,7 @@
 //! Injects one fault after another, records each with its effect, and always undoes it.
 
+mod replacement;
+mod rounds;
 mod split;
 
 use std::time::Duration;
@@ -21,9 +23,10 @@ use crate::routes::Routes;
 use crate::seconds;
 use crate::servers::{Servers, View, leader};
 use crate::verdict::FaultLine;
+pub(crate) use replacement::REPLACEMENT_STEPS;
 
 /// The time without faults between two, for the cluster to recover and the clients to read.
-const CALM: Duration = Duration::from_millis(1_500);
+pub(crate) const CALM: Duration = Duration::from_millis(1_500);
 
 /// No fault begins with less time left.
 const TIME_LEFT_MIN: Duration = Duration::from_secs(3);
@@ -44,6 +47,8 @@ pub(crate) struct Injector<'a> {
     /// Set when a node has ended by itself, or an action has failed. No fault follows.
     pub(crate) is_broken: bool,
     pub(crate) routes: &'a Routes,
+    /// The time without faults after each.
+    pub(crate) calm: Duration,
 }
 
 impl Injector<'_> {
@@ -101,7 +106,7 @@ impl Injector<'_> {
             self.give_up(format!("not all servers answer after the fault: {text}"));
         }
         lock(&self.routes.losses).end(self.env.now());
-        self.pass(CALM).await;
+        self.pass(self.calm).await;
         let now = self.env.now().as_nanos();
         let pause = history.with_calls(|calls| Writes::since(calls, from).longest_gap(from, now));
         say(&FaultLine::new(kind, text, [from, to], effect, seconds(pause)).to_string());
@@ -259,7 +264,7 @@ impl Injector<'_> {
     }
 
     /// Sleeps, unless the run must end.
-    async fn pass(&mut self, time: Duration) {
+    pub(crate) async fn pass(&mut self, time: Duration) {
         let end = Instant::now() + time;
         while self.goes_on() && Instant::now() < end {
             sleep(TICK.min(end - Instant::now())).await;

@@ -21,6 +21,7 @@ mod report;
 mod routes;
 mod run;
 mod servers;
+mod stress;
 mod verdict;
 mod watch_losses;
 
@@ -28,8 +29,9 @@ pub use catalog::{NOT_THROUGH_SPLITS, Selection, select, workload_names};
 pub use elle::export;
 pub use fault::{Action, FaultKind, Nemesis, NewShard};
 pub use report::report;
-pub use run::{Plan, run};
+pub use run::{Plan, run, run_with};
 pub use servers::{Node, Servers, SurveyError};
+pub use stress::{Sequence, Stress};
 pub use verdict::{Conclusion, Verdict};
 
 /// Nanoseconds as seconds, exact to a microsecond.

@@ -1,4 +1,4 @@
-//! Spreads clients that know only the first nodes over the shards.
+//! Spreads clients that know only the first nodes over the shards, or over their successors.
 //!
 //! A connection to one of those goes, in turns, to that node and to the one at the same place in each
 //! shard that may have the keys. So the checks cover the relay, and notice if parent and child both serve.
@@ -22,6 +22,8 @@ pub(crate) struct Routes {
     first: Ports,
     /// The shards that may have the keys; none before the first split.
     shards: Mutex<Vec<Ports>>,
+    /// The members, once they differ from the first nodes.
+    successors: Mutex<Ports>,
     turn: AtomicUsize,
     pub(crate) losses: Mutex<Losses>,
 }
@@ -34,6 +36,7 @@ impl Routes {
         Self {
             first,
             shards: Mutex::default(),
+            successors: Mutex::default(),
             turn: AtomicUsize::new(0),
             losses: Mutex::default(),
         }
@@ -43,13 +46,25 @@ impl Routes {
         *lock(&self.shards) = shards;
     }
 
+    pub(crate) fn replace_first(&self, members: Ports) {
+        *lock(&self.successors) = members;
+    }
+
     fn replacement(&self, address: &str) -> Option<String> {
         let (shards, place) = (
             lock(&self.shards),
             self.first.iter().position(|own| own == address)?,
         );
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % (shards.len() + 1);
-        shards.get(turn)?.get(place).cloned()
+        let (turn, successors) = (
+            self.turn.fetch_add(1, Ordering::Relaxed),
+            lock(&self.successors),
+        );
+        if !successors.is_empty() {
+            // With as many members as at first, each address leads to one of its own.
+            let (old, new) = (self.first.len() / 2, successors.len() / 2);
+            return Some(successors[place / old * new + (place + turn * old) % new].clone());
+        }
+        shards.get(turn % (shards.len() + 1))?.get(place).cloned()
     }
 }
 

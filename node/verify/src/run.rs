@@ -9,7 +9,7 @@ use kelp_history::{Anomaly, History, Note};
 use kelp_seams::SystemClock;
 use kelp_server::base::lock::lock;
 use kelp_wire::NodeId;
-use kelp_workloads::{Env, EnvParts, Random, Workload};
+use kelp_workloads::{Bulk, Env, EnvParts, Random, Workload};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -19,9 +19,10 @@ use crate::deck::Deck;
 use crate::effect::report;
 use crate::fault::{FaultKind, Nemesis};
 use crate::hashes::Hashes;
-use crate::injector::Injector;
+use crate::injector::{CALM, Injector};
 use crate::routes::{HostRoutes, Routes};
 use crate::servers::Servers;
+use crate::stress::{Sequence, Stress};
 use crate::verdict::{Conclusion, Verdict};
 
 /// The approximate number of clients of each workload. More make the search for an order slow.
@@ -69,12 +70,26 @@ pub async fn run(
     plan: &Plan,
     servers: &Servers,
     nemesis: &mut dyn Nemesis,
+    interrupted: watch::Receiver<bool>,
+    say: &mut dyn FnMut(&str),
+) -> History {
+    run_with(plan, None, servers, nemesis, interrupted, say).await
+}
+
+/// Like [`run`]. With `stress`, the plan must have one shard and no other clients.
+pub async fn run_with(
+    plan: &Plan,
+    stress: Option<Stress>,
+    servers: &Servers,
+    nemesis: &mut dyn Nemesis,
     mut interrupted: watch::Receiver<bool>,
     say: &mut dyn FnMut(&str),
 ) -> History {
     let (rng, (stop, stopped)) = (Random::new(plan.seed), watch::channel(false));
     let routes = Arc::new(Routes::new(servers.ports()));
-    let env = environment(plan, servers, &routes, &rng, stopped);
+    let sequence = stress.and_then(|own| Some((own.sequence?, own.calm)));
+    let keys_move = plan.shards > 1 || matches!(sequence, Some((Sequence::Replacement, _)));
+    let env = environment(keys_move, servers, &routes, &rng, stopped);
     let run = Run {
         plan,
         servers,
@@ -82,14 +97,19 @@ pub async fn run(
     };
     run.note_start();
     let names = plan.workloads.chosen.iter();
-    let workloads: Vec<_> = names
+    let mut workloads: Vec<_> = names
         .filter_map(|name| kelp_workloads::named(name))
         .collect();
     let clients = workloads
         .iter()
         .flat_map(|workload| workload.clients(&env.of(&**workload)));
-    let clients: Vec<_> = clients.collect();
+    let mut clients: Vec<_> = clients.collect();
     env.limit_rate(plan.rate, clients.len());
+    let bulk = stress.map(|own| Bulk::new(own.bulk));
+    if let Some(bulk) = &bulk {
+        clients.extend(bulk.clients(&env.of(bulk)));
+        workloads.push(Arc::new(bulk.clone()));
+    }
     let clients: JoinSet<()> = clients.into_iter().collect();
     let mut injector = Injector {
         env: &env,
@@ -98,8 +118,15 @@ pub async fn run(
         interrupted: interrupted.clone(),
         is_broken: false,
         routes: &routes,
+        calm: sequence.map_or(CALM, |(_, calm)| calm),
     };
-    let (struck, shards) = run.inject(&mut injector, &rng, say).await;
+    if let Some(bulk) = &bulk {
+        injector.await_fill(bulk).await;
+    }
+    let (struck, shards) = match sequence.zip(bulk.as_ref()) {
+        Some(((sequence, _), bulk)) => run.follow(sequence, bulk, &mut injector, say).await,
+        None => run.inject(&mut injector, &rng, say).await,
+    };
     stop.send_replace(true);
     let is_broken = injector.is_broken;
     let finish = async {
@@ -118,27 +145,23 @@ pub async fn run(
         () = finish => {}
     }
     injector.finish();
-    if plan.needs_anomaly
-        && Verdict::of(env.history(), Vec::new()).conclusion != Conclusion::Invalid
-    {
-        run.doubt(
-            "self-test",
-            "the checks have found no stale read".to_owned(),
-        );
+    if let Some(bulk) = &bulk {
+        say(&bulk.summary());
     }
+    run.note_failed_self_test();
     env.history().clone()
 }
 
 fn environment(
-    plan: &Plan,
+    keys_move: bool,
     servers: &Servers,
     routes: &Arc<Routes>,
     rng: &Random,
     stopped: watch::Receiver<bool>,
 ) -> Env {
-    let split_routes = (plan.shards > 1).then(|| Arc::clone(routes));
+    let used_routes = keys_move.then(|| Arc::clone(routes));
     let env = Env::new(EnvParts {
-        transports: Arc::new(move |host| match &split_routes {
+        transports: Arc::new(move |host| match &used_routes {
             Some(routes) => Arc::new(HostRoutes(Arc::clone(routes), host)),
             None => Arc::new(TokioTransport),
         }),
@@ -200,6 +223,36 @@ impl Run<'_> {
         }
         shards.push(injector.servers.clone());
         (struck, shards)
+    }
+
+    /// Like `inject`, for a fixed sequence.
+    async fn follow(
+        &self,
+        sequence: Sequence,
+        bulk: &Bulk,
+        injector: &mut Injector<'_>,
+        say: &mut dyn FnMut(&str),
+    ) -> (Vec<FaultKind>, Vec<Servers>) {
+        let (begun, rng) = (Instant::now(), Random::new(self.plan.seed).fork("faults"));
+        match sequence {
+            Sequence::Rounds(count) => injector.kill_in_rounds(count, bulk, &rng, say).await,
+            Sequence::Replacement => injector.replace_nodes(&rng, say).await,
+        };
+        injector
+            .pass(self.plan.time.saturating_sub(begun.elapsed()))
+            .await;
+        (self.plan.faults.clone(), vec![injector.servers.clone()])
+    }
+
+    fn note_failed_self_test(&self) {
+        if self.plan.needs_anomaly
+            && Verdict::of(self.env.history(), Vec::new()).conclusion != Conclusion::Invalid
+        {
+            self.doubt(
+                "self-test",
+                "the checks have found no stale read".to_owned(),
+            );
+        }
     }
 
     fn note_start(&self) {

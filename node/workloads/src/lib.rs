@@ -16,6 +16,7 @@ mod any_client;
 mod append;
 mod bank;
 mod batches;
+mod bulk;
 mod chains;
 mod counter;
 mod env;
@@ -52,6 +53,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures_util::future::BoxFuture;
 use kelp_history::{Call, Finding};
 
+pub use bulk::{Bulk, BulkOptions};
 pub use env::{ClientHost, Env, EnvParts, Transports};
 pub use factory::ClientFactory;
 pub use random::Random;

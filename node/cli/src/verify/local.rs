@@ -6,12 +6,15 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use kelp_command::{Exit, Failure, files};
 use kelp_history::{Anomaly, Finding};
+use kelp_server::process::removal;
 use kelp_verify::{Action, Nemesis, NewShard};
 
+use super::{torn_tail, usage};
 use crate::base::ClientArgs;
 use crate::base::connection::Target;
 use crate::cluster::shard::routing::ShardChoice;
 use crate::cluster::shard::split::Plan;
+use crate::dev::cluster_file::ClusterNode;
 use crate::dev::control::Order;
 use crate::dev::growth::{prepare_node, prepare_split};
 use crate::dev::supervisor::{Supervisor, last_line};
@@ -47,17 +50,13 @@ impl<'a> Local<'a> {
         let (plan, nodes) =
             prepare_split(layout, &target, self.shard, self.nodes_per_shard).await?;
         self.split = Some(plan);
-        let mut new = NewShard::default();
-        for node in nodes {
+        for node in &nodes {
             self.supervisor
                 .order(Order::Adopt, node.id)
                 .await
                 .map_err(Failure::refused)?;
-            new.ids.push(node.id);
-            new.endpoints.push(node.client);
-            new.redis.extend(node.resp);
         }
-        Ok(new)
+        Ok(shard_of(nodes))
     }
 
     async fn execute(&mut self, action: Action) -> Result<(), String> {
@@ -108,9 +107,41 @@ impl<'a> Local<'a> {
     }
 }
 
+fn shard_of(nodes: Vec<ClusterNode>) -> NewShard {
+    let mut shard = NewShard::default();
+    for node in nodes {
+        shard.ids.push(node.id);
+        shard.endpoints.push(node.client);
+        shard.redis.extend(node.resp);
+    }
+    shard
+}
+
 impl Nemesis for Local<'_> {
     fn act(&mut self, action: Action) -> LocalBoxFuture<'_, Result<(), String>> {
         self.execute(action).boxed_local()
+    }
+
+    fn tear_log(&mut self, node: u16) -> Result<(), String> {
+        torn_tail::append(&self.supervisor.layout.data(node))
+            .map_err(|error| format!("cannot tear the log of n{node}: {error}"))
+    }
+
+    fn usage(&self) -> LocalBoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(async {
+            let mut lines = Vec::new();
+            for node in &self.supervisor.cluster().nodes {
+                let line = usage::line(node).await;
+                lines.push(line.map_err(|error| format!("cannot measure n{}: {error}", node.id))?);
+            }
+            Ok(lines)
+        })
+    }
+
+    fn members(&self) -> NewShard {
+        let mut nodes = self.supervisor.cluster().nodes.clone();
+        nodes.retain(|node| node.pid.is_some() || !removal::is_removed(&node.data_dir));
+        shard_of(nodes)
     }
 
     fn split(&mut self) -> LocalBoxFuture<'_, Result<NewShard, String>> {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_history::History;
 use kelp_verify::{
-    Conclusion, FaultKind, NOT_THROUGH_SPLITS, Nemesis, Plan, Servers, SurveyError, Verdict, select,
+    Conclusion, FaultKind, NOT_THROUGH_SPLITS, Nemesis, Plan, Servers, Stress, SurveyError,
+    Verdict, select,
 };
 use kelp_workloads::Target;
 use tokio::runtime::Builder;
@@ -28,6 +29,7 @@ pub(super) struct Options {
     /// Of its own cluster.
     pub(super) nodes: u16,
     pub(super) shards: u32,
+    pub(super) stress: Option<Stress>,
     pub(super) time: Duration,
     pub(super) rate: u32,
     pub(super) seed: u64,
@@ -266,9 +268,13 @@ impl Session<'_> {
     ) -> Result<History, Failure> {
         let (output, (interrupt, interrupted)) = (self.options.output, watch::channel(false));
         let mut say = |line: &str| say(output, line);
+        let stress = self.options.stress;
         say(&format!(
-            "{}: {} s, seed {}",
+            "{}: {}{} s, seed {}",
             plan.target,
+            stress
+                .and_then(|own| own.sequence)
+                .map_or("", |_| "at least "),
             plan.time.as_secs(),
             plan.seed
         ));
@@ -279,7 +285,7 @@ impl Session<'_> {
             self.signals.interruption().await
         };
         tokio::select! {
-            history = kelp_verify::run(plan, servers, nemesis, interrupted, &mut say) => Ok(history),
+            history = kelp_verify::run_with(plan, stress, servers, nemesis, interrupted, &mut say) => Ok(history),
             failure = signalled => Err(failure),
         }
     }

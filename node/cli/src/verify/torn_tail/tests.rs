@@ -3,11 +3,12 @@ use std::path::Path;
 use super::append;
 
 /// Golden files of the storage format.
-const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../storage/testdata/v1");
+const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../storage/testdata/v1");
 /// Preallocated space after the last frame.
 const RESERVED: usize = 4096;
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the test makes its own files")]
 fn half_a_frame_follows_the_last_whole_one_and_nothing_else_changes() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("000002.wal");

@@ -2,10 +2,11 @@
 //! leaves it. The layout is drawn in `docs/formats/wal.md`.
 
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context as _, Result, bail};
+use kelp_command::files;
 
 const FILE_HEADER_BYTES: u64 = 64;
 const FRAME_HEADER_BYTES: u64 = 40;
@@ -18,18 +19,25 @@ const ALIGNMENT: u64 = 8;
 ///
 /// # Errors
 /// When the directory holds no log with a frame in it.
-pub(super) fn append(data_directory: &Path) -> Result<()> {
+#[expect(
+    clippy::disallowed_methods,
+    reason = "it damages a file of another process"
+)]
+pub(super) fn append(data_directory: &Path) -> io::Result<()> {
+    let mut names = files::list(data_directory)?;
+    names.sort();
+    let paths = names.iter().rev().map(|name| data_directory.join(name));
     // The newest file may be preallocated and still empty.
-    for path in logs_newest_first(data_directory)? {
+    for path in paths.filter(|path| path.extension().is_some_and(|own| own == "wal")) {
         let file = File::options().read(true).write(true).open(path)?;
         if let Some((start, bytes)) = last_frame(&file) {
             let half = (bytes / 2).max(FRAME_HEADER_BYTES / 2);
-            let mut tail = vec![0; usize::try_from(half)?];
+            let mut tail = vec![0; usize::try_from(half).map_err(io::Error::other)?];
             file.read_exact_at(&mut tail, start)?;
-            return Ok(file.write_all_at(&tail, start + bytes)?);
+            return file.write_all_at(&tail, start + bytes);
         }
     }
-    bail!("no log in {} has a frame", data_directory.display())
+    Err(io::Error::other("no file of the log has a frame"))
 }
 
 /// Where the last frame of a file starts and how long it is.
@@ -54,20 +62,6 @@ fn frame_bytes(file: &File, offset: u64) -> Option<u64> {
     header
         .starts_with(FRAME_MAGIC)
         .then_some(FRAME_HEADER_BYTES + body)
-}
-
-/// The files of the log; their names sort by number.
-fn logs_newest_first(data_directory: &Path) -> Result<Vec<PathBuf>> {
-    let mut logs = Vec::new();
-    for entry in std::fs::read_dir(data_directory).context("data directory")? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "wal") {
-            logs.push(path);
-        }
-    }
-    logs.sort();
-    logs.reverse();
-    Ok(logs)
 }
 
 #[cfg(test)]
