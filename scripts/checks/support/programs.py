@@ -69,6 +69,12 @@ def from_conda(name: str, *packages: str) -> Path:
     return prefix / "bin"
 
 
+def install_clients(*packages: str) -> dict[str, str]:
+    """Returns the variables with which Python and Node.js find them."""
+    folder = output([ROOT / "scripts/checks/support/install-clients", *packages]).strip()
+    return {"PYTHONPATH": f"{folder}/python", "NODE_PATH": f"{folder}/node_modules"}
+
+
 def has_own_network() -> bool:
     return "CHECK_HAS_OWN_NETWORK" in os.environ
 

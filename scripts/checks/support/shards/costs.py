@@ -3,7 +3,8 @@
 import contextlib
 from collections.abc import Iterator
 
-from support.programs import output, require, running, wait_for
+from support.cluster import dev_cluster
+from support.programs import output, wait_for
 from support.shards import load
 from support.shards.nodes import MEMORY, Cluster, address, metric
 
@@ -27,17 +28,13 @@ def table_bytes(nodes: list[int]) -> float:
 def twin_of(cluster: Cluster, keys: range) -> Iterator[None]:
     """Runs three nodes with the options and keys that `cluster` had before its first split."""
     client = address(TWIN_NODES[0], "client")
-    command = [cluster.program, "dev", "--dir", f"{cluster.folder}/twin", "--resp-port", "0"]
-    command += ["--base-port", client.split(":")[1], "--resp-cluster-port", TWIN_SEED.split(":")[1]]
-    with running(command, cluster.folder / "twin.log", {"KELP_MEMORY": MEMORY, "KELP_WORKERS": "1"}, is_read=True) as process:
-        require(process.stdout and process.stdout.readline(), "the twin starts")
+    ports = ["--resp-port", "0", "--base-port", client.split(":")[1], "--resp-cluster-port", TWIN_SEED.split(":")[1]]
+    with dev_cluster(cluster.program, cluster.folder / "twin", *ports, KELP_MEMORY=MEMORY, KELP_WORKERS="1"):
         output([cluster.program, "--endpoints", client, "shard", "enable"])
         wait_for("slots on each node of the twin", lambda: len(set(load.owners(TWIN_SEED).values())) == len(TWIN_NODES))
         load.for_keys(TWIN_SEED, keys, load.write_keys)
         wait_for_compaction(TWIN_NODES)
         yield
-        process.terminate()
-        process.communicate(timeout=60)
 
 
 def overwrite(nodes: list[int], seed: str, keys: range) -> list[float]:

@@ -11,6 +11,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
+from support.cluster import node_files
 from support.programs import output, require, run, wait_for
 
 # Below the ephemeral range. Each node has ten ports.
@@ -46,7 +47,6 @@ class Cluster:
         self.is_closed = False
         self.lock = threading.RLock()
         self.client = [program, "--endpoints", addresses(range(1, 4), "client"), "--timeout", "30s", "-o", "json"]
-        output([program, "certs", "init", "--ca-dir", folder / "authority"])
 
     def kelp(self, *words: str) -> Any:
         return json.loads(output([*self.client, *words]))
@@ -63,10 +63,8 @@ class Cluster:
         wait_for("the cleanup", lambda: all(shard["load"] and not shard["load"]["is_cleaning"] for shard in self.shards().values()))
 
     def start(self, node: int, join: str) -> None:
-        certs = f"{self.folder}/certs{node}"
-        issue = [self.program, "certs", "issue", "--ca-dir", f"{self.folder}/authority", "--host", "127.0.0.1"]
-        output([*issue, "--node", str(node), "--out", certs])
-        command = [self.program, "start", "--dir", f"{self.folder}/data{node}", "--certs", certs, "--join", join]
+        files = node_files(self.program, self.folder / "authority", node, self.folder / f"data{node}")
+        command = [self.program, "start", *files, "--join", join]
         command += ["--memory", MEMORY, "--workers", "1", "--parent", str(os.getpid())]
         command += [f"--{kind}={address(node, kind)}" for kind in PORTS]
         threading.Thread(target=self.supervise, args=[node, command], daemon=True).start()
