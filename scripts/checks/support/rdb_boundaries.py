@@ -2,12 +2,10 @@
 
 import hashlib
 import re
-import socket
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
-Word = bytes | str | int
-Words = Sequence[Word]
+from support.resp import Connection, Word, Words
 
 MIB = 1 << 20
 # A string in a listpack is 1, 2 or 5 bytes longer, and that size follows it in groups of 7 bits.
@@ -25,45 +23,16 @@ ID_PARTS = [1, 2, 64, 128, 129, 4096, 4097, 1 << 14, 1 << 32, (1 << 63) - 1, 1 <
 FAR_MILLIS = 4_000_000_000_000
 
 
-class Connection:
-    """A RESP2 client for replies that redis-cli would change, or that a script cannot hold."""
-
-    def __init__(self, port: int) -> None:
-        with socket.create_connection(("127.0.0.1", port)) as connected:
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.file = connected.makefile("rwb")
-
-    def call(self, *words: Word) -> Any:
-        self.send(*words)
-        return self.reply(repr(words[:2])[:100])
-
-    def unparsed(self, *words: Word) -> bytes:
-        """The bytes of a reply. Parsing a million strings would take most of the check's time."""
-        self.send(*words)
-        self.send("echo", "end of the reply")
-        received = bytearray()
-        while not received.endswith(b"end of the reply\r\n"):
-            piece = self.file.read1(MIB)
-            received += piece
-            if not piece or received.startswith(b"-"):
-                raise ConnectionError(f"{words}: {received[:200]!r}")
-        return bytes(received)
-
-    def send(self, *words: Word) -> None:
-        parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-        self.file.write(b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts))
-        self.file.flush()
-
-    def reply(self, request: str) -> Any:
-        line = self.file.readline()
-        mark, rest = line[:1], line[1:-2]
-        if mark in {b"", b"-"}:
-            raise ConnectionError(f"{request}: {rest.decode() or 'the server closed the connection'}")
-        if mark in {b"+", b":"} or rest == b"-1":
-            return rest
-        if mark == b"$":
-            return self.file.read(int(rest) + 2)[:-2]
-        return [self.reply(request) for _ in range(int(rest))]
+def unparsed(connection: Connection, *words: Word) -> bytes:
+    """The bytes of a reply. Parsing a million strings would take most of the check's time."""
+    connection.send([words, ["echo", "end of the reply"]])
+    received = bytearray()
+    while not received.endswith(b"end of the reply\r\n"):
+        piece = connection.replies.read1(MIB)
+        received += piece
+        if not piece or received.startswith(b"-"):
+            raise ConnectionError(f"{words}: {received[:200]!r}")
+    return bytes(received)
 
 
 def text(length: int) -> bytes:
@@ -155,14 +124,14 @@ def large_values() -> Iterator[Words]:
 
 
 def write(port: int, commands: Iterator[Words]) -> None:
-    connection = Connection(port)
+    connection = Connection(f"127.0.0.1:{port}")
     for words in commands:
         connection.call(*words)
 
 
 def contents(port: int) -> dict[bytes, str]:
     """A digest for each key of database 0."""
-    connection = Connection(port)
+    connection = Connection(f"127.0.0.1:{port}")
     keys = connection.call("keys", "*")
     return {key: digest([value_of(connection, key), connection.call("pexpiretime", key)]) for key in keys}
 
@@ -170,16 +139,16 @@ def contents(port: int) -> dict[bytes, str]:
 def digest(value: Any) -> str:
     if isinstance(value, list):
         value = repr([item if isinstance(item, bytes) and len(item) < 64 else digest(item) for item in value]).encode()
-    return hashlib.sha256(value).hexdigest()
+    return hashlib.sha256(value if isinstance(value, bytes) else repr(value).encode()).hexdigest()
 
 
 def value_of(connection: Connection, key: bytes) -> Any:
     call = connection.call
     match call("type", key):
         case b"string":
-            return [call("getrange", key, start, start + MIB - 1) for start in range(0, int(call("strlen", key)), MIB)]
+            return [call("getrange", key, start, start + MIB - 1) for start in range(0, call("strlen", key), MIB)]
         case b"list":
-            return connection.unparsed("lrange", key, 0, -1)
+            return unparsed(connection, "lrange", key, 0, -1)
         case b"set":
             return sorted(call("smembers", key))
         case b"zset":
@@ -188,11 +157,11 @@ def value_of(connection: Connection, key: bytes) -> Any:
         case b"hash":
             items = call("hgetall", key)
             times = call("hpexpiretime", key, "fields", len(items) // 2, *items[::2]) if key == b"ttls" else items[::2]
-            return sorted(b"%d %s %s %s" % (len(name), name, time, value) for name, value, time in zip(items[::2], items[1::2], times, strict=True))
+            return sorted(b"%d %s %r %s" % (len(name), name, time, value) for name, value, time in zip(items[::2], items[1::2], times, strict=True))
     # Only a read from the end follows the sizes behind the items.
-    parts: list[Any] = [connection.unparsed("xrange", key, "-", "+"), connection.unparsed("xrevrange", key, "+", "-")]
+    parts: list[Any] = [unparsed(connection, "xrange", key, "-", "+"), unparsed(connection, "xrevrange", key, "+", "-")]
     counters = rb"(?:last-generated-id|max-deleted-entry-id|entries-added)\r\n(?:\$\d+\r\n|:)[\d-]+"
-    parts += re.findall(counters, connection.unparsed("xinfo", "stream", key))
+    parts += re.findall(counters, unparsed(connection, "xinfo", "stream", key))
     for group in call("xinfo", "groups", key):
         pending = [[entry, owner, count] for entry, owner, _, count in call("xpending", key, group[1], "-", "+", 100)]
         parts.append([group[1], group[3], group[group.index(b"last-delivered-id") + 1], pending])

@@ -1,17 +1,15 @@
 """Writes to the Redis ports, and checks them. A client library would repeat writes whose outcome is unknown."""
 
 import binascii
-import contextlib
 import hashlib
 import itertools
-import socket
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 from support.programs import require
+from support.resp import Connection, ErrorReply
 
 SLOT_COUNT = 16384
 VALUE_BYTES = 200
@@ -20,39 +18,6 @@ PIPELINE_DEPTH = 500
 WRITE_PAUSE_SECONDS = 0.02
 # These errors promise that the command was not executed.
 REFUSALS = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING")
-
-
-class ErrorReply(Exception):
-    pass
-
-
-class Connection(contextlib.ExitStack):
-    def __init__(self, address: str) -> None:
-        super().__init__()
-        host, _, port = address.rpartition(":")
-        self.socket = self.enter_context(socket.create_connection((host, int(port)), timeout=60))
-        self.replies = self.enter_context(self.socket.makefile("rb"))
-
-    def pipeline(self, commands: list[list[bytes]]) -> list[Any]:
-        encoded = (b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words) for words in commands)
-        self.socket.sendall(b"".join(encoded))
-        return [self.read() for _ in commands]
-
-    def call(self, *words: bytes) -> Any:
-        return self.pipeline([list(words)])[0]
-
-    def read(self) -> Any:
-        line = self.replies.readline()
-        if not line.endswith(b"\r\n"):
-            raise ConnectionError("the node has closed the connection")
-        kind, text = line[:1], line[1:-2]
-        if kind == b"-":
-            raise ErrorReply(text.decode())
-        if kind == b"*":
-            return [self.read() for _ in range(int(text))]
-        if kind == b"$":
-            return None if text == b"-1" else self.replies.read(int(text) + 2)[:-2]
-        return int(text) if kind == b":" else text
 
 
 def slot_of(key: bytes) -> int:
