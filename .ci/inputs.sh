@@ -5,7 +5,7 @@
 # uses indirectly. A part keeps its pass while its inputs stay the same, so its row names all code that it runs.
 
 readonly server=node/server/src checks=scripts/checks
-readonly redis="raft/redis raft/lua client/wire/src/resp* $server/ports/redis_port* $server/ports/connections*"
+readonly redis="raft/redis raft/lua client/wire/src/resp* $server/ports/redis_port* $server/ports/connections* $server/ports/failure* $server/ports/admission.rs"
 readonly metrics="$server/observe* deploy/prometheus deploy/grafana scripts/deploy-check $checks/deploy"
 readonly starters="$checks/support/cluster.* $checks/support/install-clients $checks/support/programs.py"
 readonly program="storage raft client node deploy/prometheus/rules deploy/grafana/dashboards"
@@ -23,8 +23,8 @@ declare -rA stage_inputs=(
     ['redis-cases']="$redis $checks/redis-cts $checks/support/resp.py $starters"
     ['redis-applications']="$redis $checks/redis-apps $checks/clients/bullmq* $starters"
     ['kelp-commands']="raft/redis/src/own* raft/state/src/changes* $server/ports/redis_port* docs/redis/kelp-commands.md $checks/kelp-commands client/python client/js .ci/linters/package.json $starters"
-    ['sentinel-clients']="$server/ports/redis_port/sentinel* $server/ports/redis_port/session/sentinel_mode.rs $server/ports/redis_port/outage.rs $server/ports/redis_port/cluster* $server/replica/leadership.rs raft/src/network* $checks/client-failover $checks/clients/tests/failover* $starters"
-    ['backups']="node/backup node/transfer node/cli/src/transfer* node/cli/src/host/restore* raft/redis/src/rdb* raft/state/src/lineage* raft/src/replica* storage/src/database/backup* $server/replica/backups* $server/ports/backup* $checks/backups $checks/support/rdb_boundaries.py $checks/support/resp.py $starters"
+    ['sentinel-clients']="$server/ports/redis_port/node/sentinel* $server/ports/redis_port/session/sentinel_mode.rs $server/ports/redis_port/outage.rs $server/ports/redis_port/node/cluster* $server/replica/leadership.rs raft/src/network* $checks/client-failover $checks/clients/tests/failover* $starters"
+    ['backups']="node/backup node/transfer node/cli/src/transfer* node/cli/src/host/restore* raft/redis/src/rdb* raft/state/src/lineage* raft/src/replica* storage/src/database/backup* $server/replica/backups* $server/ports/services/backup* $checks/backups $checks/support/rdb_boundaries.py $checks/support/resp.py $starters"
     ['helm-templates']="deploy/helm deploy/prometheus/rules deploy/grafana/dashboards $checks/helm"
     ['engine-instructions']="storage cluster-tests/tools $checks/engine-instructions"
     ['chaos']="storage raft/src raft/state $server/replica* $server/node* node/verify node/workloads/src/bulk* node/cli/src/verify* scripts/chaos"
