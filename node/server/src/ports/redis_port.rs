@@ -1,10 +1,9 @@
 //! The port for Redis clients: RESP (docs/formats/resp.md) on the same data as the client port.
 //!
 //! ```text
-//! accept -> tls or plaintext -> connection (bytes, time) -> session (commands, replies in order)
-//!                                                             |-> lane -> proposer, ReadIndex
-//!                                                             |-> tasks -> execute, blocking, peers
-//!                                                             '-> registry <- applier, other nodes
+//! accept -> tls or plaintext -> session -> plan -> order -> run
+//!                                  ^                         |-> lane -> proposer, ReadIndex
+//!   applier, other nodes -> registry                         '-> tasks -> execute, relay, node
 //! ```
 //!
 //! Connection slots and the memory budget are shared with the client port. A client that needs no
