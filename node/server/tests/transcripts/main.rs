@@ -21,6 +21,11 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::{env, fs, panic, thread};
 
+use rustix::process::{Resource, Rlimit, setrlimit};
+
+/// Ends a file whose tasks never become idle, so that its time stands still. A file takes seconds.
+const PROCESSOR_SECONDS_MAX: u64 = 120;
+
 /// Set in the process that plays one file.
 const FILE_VARIABLE: &str = "KELP_TRANSCRIPT_FILE";
 
@@ -77,6 +82,8 @@ fn failure_of(path: &Path) -> Option<String> {
 }
 
 fn play(path: &Path) {
+    let (current, maximum) = (Some(PROCESSOR_SECONDS_MAX), Some(PROCESSOR_SECONDS_MAX));
+    setrlimit(Resource::Cpu, Rlimit { current, maximum }).unwrap();
     // A runtime would survive the panic of a task, such as a failed assertion in a session.
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
@@ -87,15 +94,15 @@ fn play(path: &Path) {
     let text = fs::read_to_string(path).unwrap();
     kelp_sim_shims::take_over(seed);
     let mut player = player::Player::new(seed);
-    let played = transcript::play(&text, &mut |action| player.act(action));
+    let outcome = transcript::play(&text, &mut |action| player.act(action));
     drop(player);
     kelp_sim_shims::give_back();
-    match played.recording {
+    match outcome.recording {
         Some(text) if env::var_os("KELP_UPDATE_GOLDEN").is_some() => fs::write(path, text).unwrap(),
         _ => assert!(
-            played.differences.is_empty(),
+            outcome.differences.is_empty(),
             "{}",
-            played.differences.join("\n")
+            outcome.differences.join("\n")
         ),
     }
 }

@@ -114,7 +114,11 @@ pub(crate) fn text(bytes: &[u8]) -> String {
             kelp_redis::script_name(bytes)
         )
     } else {
-        let escaped = bytes.escape_ascii().to_string();
+        let mut escaped = bytes.escape_ascii().to_string();
+        if let Some(start) = escaped.strip_suffix(' ') {
+            // An editor would remove it from the end of a line.
+            escaped = format!("{start}\\x20");
+        }
         escaped.replace("\\'", "'").replace("\\\"", "\"")
     }
 }

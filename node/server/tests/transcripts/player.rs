@@ -35,12 +35,12 @@ impl Player {
     }
 
     pub(crate) fn act(&mut self, line: &str) -> Vec<String> {
+        let (line, filter) = line.split_once(" | ").unwrap_or((line, ""));
+        let (line, variable) = line.split_once(" => ").unwrap_or((line, ""));
         let mut line = line.to_owned();
         for (name, value) in &self.variables {
             line = line.replace(name, value);
         }
-        let (line, filter) = line.split_once(" | ").unwrap_or((&line, ""));
-        let (line, variable) = line.split_once(" => ").unwrap_or((line, ""));
         let action = line.trim_end_matches(" &");
         let (first, rest) = action.split_once(' ').unwrap_or((action, ""));
         let words: Vec<_> = action.split(' ').collect();
