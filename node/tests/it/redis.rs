@@ -1,31 +1,25 @@
 //! The Redis port of whole nodes, driven by a client that knows nothing but the protocol.
+//!
+//! A test that needs no real socket, thread or program is better a transcript: see
+//! `docs/develop/transcripts.md`.
 
 mod admission;
-mod blocking;
 mod cached_reads;
 mod ceiling;
 mod clients;
-mod cluster_mode;
-mod collections;
 mod commands;
-mod connect;
 mod counts;
 mod deferral;
 mod eviction;
-mod memory;
 mod metrics;
 mod mixed_pipelines;
-mod opcodes;
 mod order;
-mod outage;
-mod outcomes;
 mod own_commands;
 mod peer_message;
 mod pipelines;
 mod pops;
 mod pubsub;
 mod replicated;
-mod scan;
 mod sentinel;
 mod sentinel_port;
 mod shards;
@@ -34,8 +28,6 @@ mod slot_rule;
 mod stuck;
 mod subscriber_counts;
 mod sync_modes;
-mod transactions;
-mod upgrade;
 mod users;
 pub(crate) mod wire;
 

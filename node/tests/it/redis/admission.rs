@@ -10,62 +10,6 @@ fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
 }
 
 #[test]
-fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
-    let cluster = TestCluster::configured(1, |options| options.frame_seconds = Some(2));
-    let address = &cluster.nodes[0].resp;
-    let invalid = "-ERR Protocol error: invalid multibulk length";
-    let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
-    let cases = [
-        ("*x\r\n", invalid),
-        ("*99999999\r\n", invalid),
-        ("*1\r\n:1\r\n", "-ERR Protocol error: expected '$', got ':'"),
-        (
-            "*1\r\n$999999999\r\n",
-            "-ERR Protocol error: invalid bulk length",
-        ),
-        (
-            "\"GET k\r\n",
-            "-ERR Protocol error: unbalanced quotes in request",
-        ),
-        (
-            "*2\r\n$3\r\nGET\r\n",
-            "-ERR Protocol error: the command was not complete within 2 s",
-        ),
-    ];
-    for (bytes, expected) in cases {
-        let stream = [set, bytes].concat();
-        let replies = until_close(address, stream.as_bytes());
-        assert_eq!(replies, ["OK", expected], "{bytes}");
-    }
-    let mut wire = Wire::open(address);
-    assert_eq!(wire.ask("GET k"), "\"v\"");
-}
-
-#[test]
-fn a_client_over_the_limit_is_refused_until_another_leaves() {
-    let options = ClusterOptions::with(|options| options.limits.connection_count_max = 2);
-    let cluster = TestCluster::start_with(1, options);
-    let node = &cluster.nodes[0];
-    let mut first = Wire::open(&node.resp);
-    assert_eq!(first.ask("PING"), "PONG");
-    let mut second = Wire::open(&node.resp);
-    assert_eq!(second.ask("PING"), "PONG");
-    let refused = Wire::open(&node.resp).rest();
-    assert_eq!(refused, ["-ERR max number of clients reached"]);
-    assert_eq!(metric(&node.member.http, "kelp_resp_connections"), 2);
-    let pings = "kelp_resp_commands_total{command=\"ping\"}";
-    assert_eq!(metric(&node.member.http, pings), 2);
-    drop(second);
-    wait_until(|| {
-        let mut wire = Wire::open(&node.resp);
-        wire.send(b"PING\r\n");
-        wire.next().as_deref() == Some("PONG")
-    });
-    first.check_start("NOSUCH", "-ERR");
-    assert_eq!(metric(&node.member.http, "kelp_resp_errors_total"), 1);
-}
-
-#[test]
 fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
     let options = ClusterOptions::with(|options| options.tls_only = true);
     let cluster = TestCluster::start_with(1, options);
@@ -121,19 +65,6 @@ fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
     for mut wire in stuck {
         assert!(wire.rest()[0].contains("not complete within 4 s"));
     }
-}
-
-#[test]
-fn a_web_page_cannot_have_a_browser_write() {
-    let cluster = TestCluster::start(1);
-    let address = &cluster.nodes[0].resp;
-    for first in ["POST / HTTP/1.1\r\n", "Host: localhost:6379\r\n"] {
-        let request = format!("{first}content-length: 20\r\n\r\nSET page 1\r\n");
-        let replies = until_close(address, request.as_bytes());
-        assert_eq!(replies, [""; 0]);
-    }
-    let mut wire = Wire::open(address);
-    assert_eq!(wire.ask("EXISTS page"), ":0");
 }
 
 #[test]

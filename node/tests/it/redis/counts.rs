@@ -4,21 +4,6 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-#[test]
-fn dbsize_is_exact_on_every_node_and_within_a_pipeline() {
-    let (_cluster, mut wires) = three();
-    for (at, number) in (0..30).map(|number| (number % 3, number)) {
-        let lines =
-            format!("DBSIZE; SET k{number} v; DBSIZE; MSET k0 w extra v; DBSIZE; DEL extra");
-        let replies = format!(":{number}; OK; :{}; OK; :{}; :1", number + 1, number + 2);
-        wires[at].check(&lines, &replies);
-    }
-    wires[0].check("SWAPDB 0 1; DBSIZE; SELECT 1; DBSIZE", "OK; :0; OK; :30");
-    wires[1].check("DBSIZE; SELECT 1; PEXPIRE k0 1", ":0; OK; :1");
-    wires[0].until("DBSIZE", ":29");
-    wires[1].check("FLUSHALL; DBSIZE", "OK; :0");
-}
-
 /// The fields of the named sections of INFO.
 fn info(wire: &mut Wire, sections: &str) -> BTreeMap<String, String> {
     let text = wire.ask(&format!("INFO {sections}"));
@@ -87,60 +72,6 @@ fn keys_and_bytes_are_right_after_overwrites_a_restart_and_deletes() {
     for_keys(&mut wire, 19_500, "DEL", "");
     wire.until("INFO keyspace", "db0:keys=501,expires=1,");
     assert_near(number(&mut wire, "used_memory"), 1_000_000 + 500 * 38);
-}
-
-#[test]
-fn each_key_that_a_command_reads_is_one_hit_or_miss() {
-    let (cluster, mut wire) = alone();
-    wire.check("SET s v; HSET h f v; RPUSH l a; INCR n", "OK; :1; :1; :1");
-    let mut total = [0, 0];
-    for (lines, counted) in [
-        ("SET s w; HSET h g v; DEL absent; LPOP absent", [0, 0]),
-        ("GET s", [1, 0]),
-        ("GET absent", [0, 1]),
-        ("SET s x; GET s; GET absent", [1, 1]),
-        ("MGET s absent n", [2, 1]),
-        ("GETEX s EX 900; GETSET s x; GETDEL absent", [2, 1]),
-        (
-            "HGET h absent; HGET absent f; EXISTS s absent; TTL s",
-            [3, 2],
-        ),
-        ("LRANGE l 0 -1; LRANGE absent 0 -1", [1, 1]),
-        ("MULTI; GET s; GET absent; EXEC", [1, 1]),
-        ("MULTI; GET s; GET absent; SET s y; EXEC", [1, 1]),
-        ("EVAL return(redis.call('get','s')) 0", [1, 0]),
-        (
-            "EVAL redis.call('get','absent')redis.call('incr','n') 0",
-            [0, 1],
-        ),
-    ] {
-        wire.check("CONFIG RESETSTAT", "OK");
-        wire.start(lines);
-        for _ in lines.split("; ") {
-            assert!(!wire.next().unwrap().starts_with('-'), "{lines}");
-        }
-        let shown = ["keyspace_hits", "keyspace_misses"].map(|name| number(&mut wire, name));
-        assert_eq!(shown, counted, "{lines}");
-        total = [total[0] + counted[0], total[1] + counted[1]];
-    }
-    let lookups = |result| {
-        cluster.metric(
-            0,
-            &format!("kelp_resp_lookups_total{{result=\"{result}\"}}"),
-        )
-    };
-    assert_eq!(["hit", "miss"].map(lookups), total);
-}
-
-#[test]
-fn every_node_counts_the_expired_keys() {
-    let (cluster, mut wires) = three();
-    wires[0].check("SET a 1 PX 1; SET b 1 PX 1; SET c 1", "OK; OK; OK");
-    for (at, wire) in wires.iter_mut().enumerate() {
-        wire.until("INFO stats", "\nexpired_keys:2\r");
-        wire.check_part("INFO keyspace", "db0:keys=1,expires=0,avg_ttl=0,exact=1");
-        assert_eq!(cluster.metric(at, "kelp_data_expired_keys_total"), 2);
-    }
 }
 
 #[test]

@@ -8,15 +8,6 @@ use serde_json::Value;
 use super::*;
 use crate::raw::metric;
 
-pub(super) fn failures(http: &str, statuses: &[&str]) -> u64 {
-    let mut sum = 0;
-    for status in statuses {
-        let name = format!("kelp_resp_failures_total{{status=\"{status}\"}}");
-        sum += metric(http, &name);
-    }
-    sum
-}
-
 /// Reads, writes and waits that were answered; then reads and writes that were timed.
 fn by_kind(http: &str, port: &str) -> [u64; 5] {
     let value = |family: &str, kind: &str| {
@@ -57,28 +48,6 @@ async fn reads_and_writes_of_both_ports_are_timed_and_waits_are_not() {
         let name = format!("{released}{{op=\"{operation}\"}}");
         assert_eq!(metric(http, &name), 1, "{name}");
     }
-}
-
-#[test]
-fn failures_of_the_cluster_are_counted_apart_from_mistakes_of_clients() {
-    const OF_CLUSTER: [&str; 4] = ["no_leader", "overloaded", "unavailable", "outcome_unknown"];
-    let mut cluster = TestCluster::start(3);
-    let http = cluster.nodes[0].member.http.clone();
-    let [mut wire, ..] = wires(&cluster);
-    wire.until("SET text word", "OK");
-    let before = failures(&http, &OF_CLUSTER);
-    wire.check_start("LPUSH text x", "-WRONGTYPE");
-    let invented = "EVAL return{err='CLUSTERDOWN\\32x'} 0";
-    assert_eq!(wire.ask(invented), "-CLUSTERDOWN x");
-    assert_eq!(failures(&http, &["bad_request"]), 2);
-    assert_eq!(failures(&http, &OF_CLUSTER), before);
-    cluster.kill(1);
-    cluster.kill(2);
-    for command in ["INCR n", "GET n", "EVAL return(1) 0"] {
-        wire.check_start(command, "-");
-    }
-    assert_eq!(failures(&http, &OF_CLUSTER), before + 3);
-    assert_eq!(failures(&http, &["bad_request"]), 2);
 }
 
 #[test]

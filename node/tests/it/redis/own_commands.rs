@@ -1,6 +1,4 @@
-//! KELP.RANGE, KELP.GET, KELP.CHANGES, KELP.ONCE and conditions on a revision.
-
-use kelp_raft::OWN_COMMANDS_FEATURES;
+//! KELP.RANGE, KELP.GET, KELP.CHANGES and conditions on a revision.
 
 use super::*;
 
@@ -56,21 +54,6 @@ fn a_range_has_bounds_an_order_and_pages() {
     wire.check_start("KELP.RANGE a c CURSOR 0", "-ERR invalid cursor");
     wire.check("SELECT 1", "OK");
     assert_eq!(page(&mut wire, "a z").1, "");
-}
-
-#[test]
-fn a_snapshot_keeps_its_state_on_its_node() {
-    let (_cluster, [mut wire, mut other, _]) = three();
-    wire.check("MSET a 1 b 2", "OK");
-    let arguments = "a z WITHVALUES SNAPSHOT LIMIT 1";
-    let next = format!("{arguments} CURSOR {}", page(&mut wire, arguments).0);
-    other.check("MSET b new c new", "OK");
-    other.check_start(&format!("KELP.RANGE {next}"), "-NOSNAPSHOT");
-    assert_eq!(
-        page(&mut wire, &next),
-        ("nil".to_owned(), "b=2:string".to_owned())
-    );
-    wire.check_start(&format!("KELP.RANGE {next}"), "-NOSNAPSHOT");
 }
 
 #[test]
@@ -147,42 +130,6 @@ fn a_wait_outlasts_the_changes_of_other_keys_and_a_late_reader_is_told() {
 }
 
 #[test]
-fn a_wait_ends_like_that_of_a_blocking_command() {
-    let (mut cluster, mut wires) = three();
-    let leader = cluster.wait_for_leader();
-    let (mut wire, admin) = (cluster.wire(leader), &mut wires[leader]);
-    let id = wire.ask("CLIENT ID").replace(':', "");
-    wire.start("KELP.CHANGES p/ BLOCK 0");
-    admin.until("CLIENT LIST", "flags=b");
-    admin.check(&format!("CLIENT UNBLOCK {id} ERROR"), ":1");
-    wire.expect_start("-UNBLOCKED");
-
-    wire.start("KELP.CHANGES p/ BLOCK 0");
-    admin.until("CLIENT LIST", "flags=b");
-    for other in (0..3).filter(|at| *at != leader) {
-        cluster.kill(other);
-    }
-    let reply = wire.next().unwrap();
-    assert!(
-        reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-TRYAGAIN"),
-        "{reply}"
-    );
-}
-
-#[test]
-fn a_write_runs_once_through_any_node_and_after_a_restart() {
-    let (mut cluster, mut old) = three();
-    for wire in &mut old {
-        wire.check("KELP.ONCE a INCR n; KELP.ONCE b HINCRBY h f 5", ":1; :5");
-    }
-    cluster.stop_all();
-    cluster.start_all();
-    for wire in &mut wires(&cluster) {
-        wire.check("KELP.ONCE a INCR n; GET n", ":1; 1");
-    }
-}
-
-#[test]
 fn a_revision_is_the_same_on_both_ports() {
     let (cluster, mut wire) = alone();
     let written = block_on(async { cluster.client(0).put("k", "one").await })
@@ -194,50 +141,4 @@ fn a_revision_is_the_same_on_both_ports() {
         &format!("{swap}; {swap}; DELEX k IFREV {written}"),
         "OK; nil; :0",
     );
-}
-
-#[test]
-fn a_transaction_refuses_what_it_cannot_contain() {
-    let (_cluster, mut wire) = alone();
-    for command in ["KELP.RANGE a z", "KELP.CHANGES p", "KELP.ONCE a CLIENT ID"] {
-        wire.check("MULTI; SET k v", "OK; QUEUED");
-        wire.check_start(command, "-ERR ");
-        wire.check_start("EXEC", "-EXECABORT");
-    }
-    wire.check("EXISTS k", ":0");
-}
-
-#[test]
-fn during_an_upgrade_only_the_commands_that_need_no_log_work() {
-    let features = KnownFeatures {
-        oldest: 1,
-        newest: OWN_COMMANDS_FEATURES - 1,
-    };
-    let (_cluster, mut wire) = alone_with(ClusterOptions::with(|options| {
-        options.features = Some(features);
-    }));
-    wire.until("CONFIG SET maxmemory 0", "OK");
-    let refusal = "-TRYAGAIN this command needs feature version 13";
-    for line in [
-        "SET k v IFREV 0",
-        "DELEX k IFREV 1",
-        "KELP.ONCE a INCR n",
-        "KELP.GET k",
-    ] {
-        wire.check_start(line, refusal);
-    }
-    wire.check("SET k ifrev", "OK");
-    assert_eq!(page(&mut wire, "a z").1, "k=nil:string");
-}
-
-#[test]
-fn a_new_cluster_takes_them_from_its_start() {
-    for (line, reply) in [
-        ("KELP.GET k", "[nil 0 none]"),
-        ("KELP.ONCE a INCR n", ":1"),
-        ("SET k v IFREV 0", "OK"),
-    ] {
-        let (_cluster, mut wire) = alone();
-        wire.check(line, reply);
-    }
 }

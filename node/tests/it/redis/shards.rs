@@ -103,69 +103,6 @@ fn the_cluster_mode_port_serves_its_own_slots_and_redirects_the_others() {
 }
 
 #[test]
-fn clients_that_wait_for_a_key_learn_that_it_has_left() {
-    let (mut cluster, mut plain) = undivided();
-    let [mut blocked, mut staying, mut watching, mut tracking] =
-        [(); 4].map(|()| cluster_mode(&cluster, 0));
-    blocked.start("BLPOP a 0");
-    staying.start("BLPOP b 0");
-    plain.until("INFO clients", "blocked_clients:2");
-    tracking.ask("HELLO 3");
-    tracking.check("CLIENT TRACKING ON; GET a", "OK; nil");
-    watching.check("WATCH a; MULTI; SET a 1", "OK; OK; QUEUED");
-    suspend(&mut cluster);
-    let (_, moved) = commit(&mut cluster);
-    blocked.expect_start("-MOVED 15495 ");
-    watching.check("EXEC", &moved);
-    assert_has(&tracking.next().unwrap(), "invalidate");
-    plain.check("RPUSH b 1", ":1");
-    staying.expect("[b 1]");
-}
-
-#[test]
-fn users_settings_functions_and_messages_reach_every_shard() {
-    let (mut cluster, mut parent) = undivided();
-    suspend(&mut cluster);
-    // The parent cannot confirm a change for the child.
-    parent.check_part("ACL SETUSER early on nopass", "not confirmed by shard 0");
-    let (mut child, _) = commit(&mut cluster);
-    child.check("ACL SETUSER late on nopass", "OK");
-    parent.check("ACL DELUSER late early", ":2");
-    child.check_start("AUTH late any", "-WRONGPASS");
-    child.send_words(&[b"FUNCTION", b"LOAD", LIBRARY]);
-    child.expect("own");
-    child.check(
-        "FCALL seven 1 a; CONFIG SET notify-keyspace-events E$",
-        ":7; OK",
-    );
-    parent.check("FCALL seven 1 b; FUNCTION FLUSH", ":7; OK");
-    child.check_start("FCALL seven 1 a", "-ERR Function not found");
-
-    let mut subscriber = cluster.wire(0);
-    subscriber.ask("SUBSCRIBE probe");
-    child.until("PUBLISH probe 1", ":1");
-    let mut subscriber = cluster.wire(0);
-    subscriber.ask("PSUBSCRIBE __keyevent*");
-    child.check("SET a 1", "OK");
-    subscriber.expect("[pmessage __keyevent* __keyevent@0__:set a]");
-    parent.check("SET b 1", "OK");
-    subscriber.expect("[pmessage __keyevent* __keyevent@0__:set b]");
-}
-
-#[test]
-fn sentinel_names_a_node_of_shard_0_through_any_shard() {
-    let (mut cluster, _) = undivided();
-    suspend(&mut cluster);
-    commit(&mut cluster);
-    let first = format!("[\"{}\"]", cluster.nodes[0].resp.replace(':', "\" \""));
-    for at in [1, 0] {
-        cluster
-            .wire(at)
-            .until("SENTINEL GET-MASTER-ADDR-BY-NAME orders", &first);
-    }
-}
-
-#[test]
 fn a_split_that_is_cancelled_in_its_suspension_leaves_all_as_it_was() {
     let (mut cluster, mut plain) = undivided();
     plain.check(
@@ -193,25 +130,6 @@ fn a_split_that_is_cancelled_in_its_suspension_leaves_all_as_it_was() {
     let kelp = cluster.kelp().with_long_timeout();
     kelp.succeeds("shard disable");
     kelp.succeeds("backup copy");
-}
-
-#[test]
-fn popped_elements_return_to_the_shard_that_has_their_key_now() {
-    let (mut cluster, mut plain) = undivided();
-    // The reply is larger than the buffers of a socket.
-    let element = vec![b'x'; 1 << 19];
-    for count in 1..=20 {
-        plain.send_words(&[b"RPUSH", b"a", &element]);
-        plain.expect(&format!(":{count}"));
-    }
-    let mut gone = cluster_mode(&cluster, 0);
-    gone.start("LPOP a 19");
-    wait_until(|| plain.ask("LLEN a") == ":1");
-    suspend(&mut cluster);
-    let (mut child, _) = commit(&mut cluster);
-    child.check("LLEN a", ":1");
-    drop(gone);
-    child.until("LLEN a", ":20");
 }
 
 #[test]

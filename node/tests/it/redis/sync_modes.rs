@@ -29,12 +29,3 @@ fn the_sync_mode_is_set_in_order_and_reported() {
         );
     }
 }
-
-#[test]
-fn no_node_of_a_larger_cluster_relaxes_its_sync_mode() {
-    let cluster = TestCluster::start(2);
-    for node in &cluster.nodes {
-        let mut wire = Wire::open(&node.resp);
-        wire.check_part("CONFIG SET appendfsync no", "only a cluster of one member");
-    }
-}

@@ -5,19 +5,11 @@ mod commands;
 mod listings;
 mod logins;
 mod revocation;
-mod scope;
 
 use super::*;
 
-const NO_LOGIN: &str = "-NOAUTH Authentication required.";
 const WRONG_LOGIN: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
 const NO_KEY: &str = "-NOPERM No permissions to access a key";
-const IN_SCRIPT: &str = "-ERR ACL failure in script";
-const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
-
-fn no_command(user: &str, command: &str) -> String {
-    format!("-NOPERM User {user} has no permissions to run the '{command}' command")
-}
 
 fn with_logins() -> ClusterOptions {
     ClusterOptions::with(|options| options.logins = true)
@@ -112,42 +104,4 @@ fn each_role_has_its_rights_by_password_and_by_certificate() {
             assert_eq!(outcome(&mut wire, command), 'L', "{command}");
         }
     }
-}
-
-#[test]
-fn a_command_needs_its_own_right_whatever_opcode_it_has() {
-    let (cluster, mut admin) = closed();
-    let rules = "~a:* +incr +setex +mset +unlink +pexpire";
-    let mut wire = user(&mut admin, &cluster, "u", rules);
-    let commands = "INCR a:1; SETEX a:2 9 v; MSET a:3 v a:4 v; UNLINK a:3; PEXPIRE a:4 0";
-    wire.check(commands, ":1; OK; OK; :1; :1");
-    let mut wire = user(&mut admin, &cluster, "v", "~* +set +incrby +del");
-    for command in ["incr a:1", "setnx k v", "mset k v", "unlink a:1", "get a:1"] {
-        let name = command.split(' ').next().expect("it has a name");
-        wire.check(command, &no_command("v", name));
-    }
-    admin.check("MGET a:1 a:2 a:3 a:4 k", "[1 v nil nil nil]");
-}
-
-#[test]
-fn transactions_and_scripts_have_the_rights_of_their_user() {
-    let (cluster, mut admin) = closed();
-    let mut wire = user(&mut admin, &cluster, "u", "+@all ~a:*");
-    let replies = format!("OK; QUEUED; {NO_KEY}; {ABORTED}");
-    wire.check("MULTI; SET a:1 v; SET b:1 v; EXEC", &replies);
-    let replies = format!("{NO_KEY}; OK; QUEUED; nil");
-    wire.check("WATCH b:1; MULTI; SET a:1 v; EXEC", &replies);
-    for call in ["'get','b:1'", "'set','b:1','v'"] {
-        let line = format!("EVAL return(redis.call({call})) 0");
-        wire.check_start(&line, IN_SCRIPT);
-    }
-    wire.check("EVAL return(redis.call('incr','a:2')) 0", ":1");
-    wire.check("MULTI; SET a:1 v", "OK; QUEUED");
-    admin.check("ACL SETUSER u resetkeys", "OK");
-    let aborted = format!(
-        "-EXECABORT Transaction discarded because of: {}",
-        &NO_KEY[1..]
-    );
-    wire.check("EXEC", &aborted);
-    admin.check("EXISTS a:1 b:1", ":0");
 }

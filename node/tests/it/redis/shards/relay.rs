@@ -23,85 +23,6 @@ fn fill(wire: &mut Wire, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_pipeline_keeps_its_order_its_database_and_its_protocol_across_shards() {
-    let (cluster, _) = divided();
-    for at in 0..2 {
-        let mut wire = cluster.wire(at);
-        wire.check(
-            "SET a 1; INCR a; GET a; SET b 5; MGET a none b a; INCR a; EXISTS a b a; DBSIZE; KEYS *",
-            "OK; :2; 2; OK; [2 nil 5 2]; :3; :3; :2; [a b]",
-        );
-        wire.check(
-            "SELECT 1; SET a other; SELECT 0; GET a; SELECT 1; GET a; DBSIZE; SELECT 0",
-            "OK; OK; OK; 3; OK; other; :1; OK",
-        );
-        wire.check(
-            "DEL b none; RANDOMKEY; CLIENT REPLY SKIP; INCR a; GET a",
-            ":1; a; 4",
-        );
-        wire.check_start("LPUSH a 1", "-WRONGTYPE");
-        wire.check_start("MSET a 1 b 2", "-CROSSSLOT");
-        wire.check_start("FLUSHDB now", "-ERR syntax");
-        wire.check_part("SYNC", "kelp export");
-        wire.check_start("kelp.relayed abc", "-ERR unknown command");
-        wire.ask("HELLO 3");
-        wire.check("HSET {a}h f 1; HSET {b}h f 1", ":1; :1");
-        assert_eq!(wire.ask("HGETALL {a}h"), wire.ask("HGETALL {b}h"));
-        wire.check(
-            "UNLINK {a}h {b}h; FLUSHALL; RANDOMKEY; SELECT 1; DBSIZE",
-            ":2; OK; nil; OK; :0",
-        );
-    }
-}
-
-#[test]
-fn large_values_pass_and_a_client_that_does_not_read_delays_no_other() {
-    let (cluster, mut plain) = divided();
-    let (value, mut slow) = ("x".repeat(3 << 20), cluster.wire(0));
-    plain.send_words(&[b"SET", b"a", value.as_bytes()]);
-    plain.expect("OK");
-    slow.start(&["GET a"; 8].join("; "));
-    wait_until(|| slow.has_input());
-    plain.check("INCR {a}n", ":1");
-    assert!(cluster.has(0, "a"));
-    for _ in 0..8 {
-        slow.expect(&value);
-    }
-}
-
-#[test]
-fn transactions_and_their_watches_run_in_the_shard_of_their_keys() {
-    let (cluster, mut plain) = divided();
-    let mut other = cluster.wire(1);
-    plain.check(
-        "MULTI; INCR a; CLIENT SETNAME own; GET a; EXEC; CLIENT GETNAME",
-        "OK; QUEUED; QUEUED; QUEUED; [:1 OK 1]; own",
-    );
-    plain.check(
-        "WATCH a; GET b; WATCH {a}1; MULTI; INCR a; EXEC",
-        "OK; nil; OK; OK; QUEUED; [:2]",
-    );
-    for key in ["a", "{a}1"] {
-        plain.check("WATCH a; WATCH {a}1", "OK; OK");
-        other.check(
-            &format!("SET {key} 7; DEL {{a}}1; GET a"),
-            &format!("OK; :{}; 7", u8::from(key != "a")),
-        );
-        plain.check("MULTI; INCR a; EXEC", "OK; QUEUED; nil");
-    }
-    plain.check(
-        "WATCH a; INCR a; UNWATCH; MULTI; INCR a; EXEC",
-        "OK; :8; OK; OK; QUEUED; [:9]",
-    );
-    plain.check("WATCH a; MULTI; INCR b", "OK; OK; QUEUED");
-    plain.check_start("EXEC", "-CROSSSLOT");
-    other.check(
-        "MULTI; SELECT 2; INCR a; EXEC; GET a",
-        "OK; QUEUED; QUEUED; [OK :1]; 1",
-    );
-}
-
-#[test]
 fn scripts_find_their_shard_and_their_source() {
     let (cluster, mut plain) = divided();
     let [first, second] = ["return(redis.call('incr',KEYS[1]))", "return(KEYS[1])"];
@@ -125,83 +46,6 @@ fn scripts_find_their_shard_and_their_source() {
 }
 
 #[test]
-fn waiting_clients_follow_their_key_through_a_split() {
-    let (mut cluster, mut plain) = undivided();
-    let [mut blocked, mut watching, mut reading] = [(); 3].map(|()| cluster.wire(0));
-    blocked.start("BLPOP a 0; BLPOP a 0; LLEN a");
-    reading.start("XREAD BLOCK 0 STREAMS {a}s $");
-    plain.until("INFO clients", "blocked_clients:2");
-    watching.check("WATCH {a}1; MULTI; SET {a}1 1", "OK; OK; QUEUED");
-    suspend(&mut cluster);
-    let (mut child, _) = commit(&mut cluster);
-    reading.expect_start("-TRYAGAIN a split has just moved");
-    child.check("RPUSH a 1 2 3", ":3");
-    blocked.expect("[a 1]; [a 2]; :1");
-    watching.check("EXEC; GET {a}1", "nil; nil");
-    watching.ask("HELLO 3");
-    watching.check("CLIENT TRACKING ON; GET {a}1", "OK; nil");
-    assert_has(&watching.next().unwrap(), "invalidate");
-}
-
-#[test]
-fn a_relayed_waiter_takes_nothing_once_it_is_unblocked_or_it_or_its_node_is_gone() {
-    let (mut cluster, mut plain) = divided();
-    let mut child = cluster.wire(1);
-    plain.check("BLPOP a 0.01", "nil");
-    for ending in 0..3 {
-        let mut blocked = cluster.wire(0);
-        let id = blocked.ask("CLIENT ID");
-        blocked.start("BLPOP a 0");
-        child.until("INFO clients", "blocked_clients:1");
-        match ending {
-            0 => {
-                plain.check(&format!("CLIENT UNBLOCK {}", &id[1..]), ":1");
-                blocked.expect("nil");
-            }
-            1 => drop(blocked),
-            _ => cluster.kill(0),
-        }
-        child.until("INFO clients", "blocked_clients:0");
-        child.check("RPUSH a 1; LPOP a", ":1; 1");
-    }
-}
-
-#[test]
-fn a_relayed_pop_is_put_back_if_its_client_leaves() {
-    let (cluster, mut plain) = divided();
-    let element = vec![b'x'; 1 << 19];
-    for count in 1..=20 {
-        plain.send_words(&[b"RPUSH", b"a", &element]);
-        plain.expect(&format!(":{count}"));
-    }
-    let mut gone = cluster.wire(0);
-    gone.start("LPOP a 19");
-    wait_until(|| plain.ask("LLEN a") == ":1");
-    drop(gone);
-    plain.until("LLEN a", ":20");
-}
-
-#[test]
-fn a_shard_that_is_down_fails_only_its_own_keys_and_says_what_was_executed() {
-    let (mut cluster, mut plain) = divided();
-    let mut watching = cluster.wire(0);
-    plain.check("SET a 1; SET b 1", "OK; OK");
-    watching.check("WATCH a; MULTI; INCR a", "OK; OK; QUEUED");
-    let paused = cluster.nodes[1].pause_tasks();
-    plain.check_start("SET {a}1 1", "-INDOUBT the relay to shard 1");
-    assert_eq!(plain.next(), None, "no later write may pass it");
-    drop(paused);
-    let mut plain = cluster.wire(0);
-    cluster.stop(1);
-    plain.check_start("INCR a", "-CLUSTERDOWN the relay to shard 1");
-    plain.check("INCR b", ":2");
-    plain.check_start("DEL a b", "-INDOUBT it is executed for some slots only");
-    cluster.start_node(1);
-    cluster.wire(0).until("MGET a b", "[\"1\" nil]");
-    watching.check("EXEC", "nil");
-}
-
-#[test]
 fn the_relaying_node_counts_its_requests_and_failures() {
     let (mut cluster, mut plain) = divided();
     let [requests, failures] =
@@ -215,25 +59,6 @@ fn the_relaying_node_counts_its_requests_and_failures() {
     cluster.stop(1);
     plain.check_start("GET a", "-CLUSTERDOWN");
     assert!(cluster.metric(0, &failures) > before[1]);
-}
-
-#[test]
-fn the_serving_shard_keeps_to_the_rights_of_the_relayed_user() {
-    let (cluster, mut plain) = divided();
-    plain.check(
-        "ACL SETUSER own on >password +@all ~{a}own* ~b; SET a 1; SET b 1; SET {a}own 1",
-        "OK; OK; OK; OK",
-    );
-    let mut user = cluster.wire(0);
-    user.check(
-        "AUTH own password; GET {a}own; KEYS *; DBSIZE; SCAN 0",
-        "OK; 1; [b {a}own]; :2; [0 [b {a}own]]",
-    );
-    user.check_part("EVAL return(redis.call('get','a')) 1 {a}own", "permissions");
-    user.start("BLPOP {a}own1 0");
-    cluster.wire(1).until("INFO clients", "blocked_clients:1");
-    plain.check("ACL SETUSER own resetkeys", "OK");
-    user.expect_start("-NOPERM");
 }
 
 #[test]
@@ -358,17 +183,4 @@ fn exports_have_all_shards_and_imports_reach_them() {
         "KEYS *; FCALL seven 1 a; SELECT 1; GET b",
         "[a]; :7; OK; other",
     );
-}
-
-#[test]
-fn a_node_that_has_not_caught_up_starts_no_flush_because_it_may_lack_the_map() {
-    let mut cluster = TestCluster::start(2);
-    cluster.wait_for_leader();
-    cluster.stop_all();
-    cluster.start_node(0);
-    let mut wire = cluster.wire(0);
-    wire.check("MULTI; SET a 1", "OK; QUEUED");
-    for line in ["FLUSHDB", "FUNCTION FLUSH"] {
-        wire.check_start(line, "-TRYAGAIN no leader confirms");
-    }
 }

@@ -3,26 +3,6 @@
 use super::*;
 
 #[test]
-fn users_are_changed_as_a_whole_and_described_without_hashes() {
-    let (_cluster, mut admin) = closed();
-    let set = "ACL SETUSER u on >one >two <one cert=web %R~a:* ~b +@read -keys";
-    admin.check(set, "OK");
-    let unknown =
-        "-ERR Error in ACL SETUSER modifier '+no': Unknown command or category name in ACL";
-    admin.check("ACL SETUSER u off +no", unknown);
-    let described = "[flags [on] passwords [2] commands -@all +@read -keys keys %R~a:* ~b \
-                     channels &* selectors [] certificates [web]]";
-    admin.check("ACL GETUSER u", described);
-    let listed = admin.ask("ACL LIST");
-    let line = "\"user u on #2 cert=web %R~a:* ~b &* -@all +@read -keys\"";
-    assert!(listed.contains(line), "{listed}");
-    admin.check("ACL USERS", "[admin default legacy u]");
-    let built_in = "-ERR The 'default' user cannot be removed";
-    admin.check("ACL DELUSER u default", built_in);
-    admin.check("ACL DELUSER u v; ACL GETUSER u", ":1; nil");
-}
-
-#[test]
 fn the_other_subcommands_answer_as_in_redis() {
     let (_cluster, mut wire) = alone();
     for (command, reply) in [
@@ -54,20 +34,6 @@ fn the_other_subcommands_answer_as_in_redis() {
     assert_ne!(passwords[0], passwords[1]);
     assert_eq!(passwords[0].trim_matches('"').len(), 64);
     assert_eq!(wire.ask("ACL GENPASS 5").trim_matches('"').len(), 2);
-}
-
-#[test]
-fn clients_are_listed_and_closed_by_user() {
-    let (cluster, mut admin) = closed();
-    let mut first = user(&mut admin, &cluster, "u", "-@all");
-    let mut second = user(&mut admin, &cluster, "v", "-@all");
-    let listed = admin.ask("CLIENT LIST");
-    for name in ["admin", "u", "v"] {
-        assert!(listed.contains(&format!(" user={name} ")), "{listed}");
-    }
-    admin.check("CLIENT KILL USER u", ":1");
-    assert_eq!(first.next(), None);
-    second.check("PING", "PONG");
 }
 
 #[test]
@@ -132,32 +98,4 @@ fn no_password_is_shown_to_other_clients() {
     let shown = shown.join("\n");
     assert!(shown.contains("\"SETUSER\" \"(redacted)\""), "{shown}");
     assert!(!shown.contains("hunter2"), "{shown}");
-}
-
-#[test]
-fn bulk_deletes_and_administration_are_audited_with_their_user() {
-    let (cluster, mut admin) = closed();
-    let mut limited = user(&mut admin, &cluster, "v", "+@all ~a");
-    let mut wire = user(&mut admin, &cluster, "u", "+@all ~*");
-    let before = cluster.nodes[0].audit().len();
-    assert_eq!(outcome(&mut limited, "FLUSHALL"), 'D');
-    wire.check("MULTI; FLUSHALL; DISCARD; DEL a b", "OK; QUEUED; OK; :0");
-    wire.check("FLUSHALL; SWAPDB 0 1", "OK; OK");
-    wire.check(&format!("UNLINK{}", " k".repeat(1_000)), ":0");
-    wire.check(
-        "MULTI; SELECT 2; FLUSHDB; EXEC",
-        "OK; QUEUED; QUEUED; [OK OK]",
-    );
-    let commands = "CONFIG SET hz 7; CONFIG GET hz; SLOWLOG RESET; CLIENT KILL USER v; SET k v";
-    admin.check(commands, "OK; [hz 7]; OK; :1; OK");
-    let expected = [
-        "u: flushall",
-        "u: swapdb",
-        "u: unlink of 1000 keys in database 0",
-        "u: flushdb in database 2",
-        "admin: config set hz",
-        "admin: slowlog reset",
-        "admin: client kill",
-    ];
-    assert_eq!(cluster.nodes[0].audit()[before..], expected);
 }

@@ -1,4 +1,4 @@
-//! Listings and messages name only the keys that a user may read.
+//! Listings name only the keys that a user may read.
 
 use super::*;
 
@@ -37,26 +37,4 @@ fn listings_have_only_readable_keys() {
     }
     let mut wire = user(&mut admin, &cluster, "v", "+@all");
     wire.check("KEYS *; DBSIZE; RANDOMKEY; SCAN 0", "[]; :0; nil; [0 []]");
-}
-
-#[test]
-fn notifications_and_invalidations_have_only_readable_keys() {
-    let (cluster, mut admin) = closed();
-    admin.check("CONFIG SET notify-keyspace-events KE$", "OK");
-    let mut subscriber = user(&mut admin, &cluster, "u", RULES);
-    subscriber.check("PSUBSCRIBE *", "[psubscribe * :1]");
-    let mut tracker = user(&mut admin, &cluster, "u", "on");
-    tracker.ask("HELLO 3");
-    tracker.check("CLIENT TRACKING ON BCAST", "OK");
-
-    admin.check("SET b:1 v; MSET d:1 v a:1 v", "OK; OK");
-    let messages = "[pmessage * __keyspace@0__:a:1 set]; [pmessage * __keyevent@0__:set a:1]";
-    subscriber.expect(messages);
-    tracker.expect(">[invalidate [a:1]]");
-
-    admin.check("ACL SETUSER u resetkeys ~c", "OK");
-    tracker.expect(">[invalidate nil]");
-    admin.check("SET a:1 w; SET c w", "OK; OK");
-    tracker.expect(">[invalidate [c]]");
-    subscriber.expect("[pmessage * __keyspace@0__:c set]");
 }

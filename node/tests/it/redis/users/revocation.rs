@@ -3,43 +3,6 @@
 use super::*;
 
 #[test]
-fn a_connection_is_closed_when_it_loses_its_user() {
-    let (cluster, mut admin) = closed();
-    for change in ["SETUSER u off", "SETUSER u resetpass", "DELUSER u"] {
-        let mut idle = user(&mut admin, &cluster, "u", "+@all ~*");
-        let mut blocked = user(&mut admin, &cluster, "u", "+@all");
-        blocked.start("BLPOP q 0");
-        admin.until("INFO clients", "blocked_clients:1");
-        assert!(!admin.ask(&format!("ACL {change}")).starts_with('-'));
-        assert_eq!(idle.next(), None, "{change}");
-        assert_eq!(blocked.rest(), [NO_LOGIN], "{change}");
-    }
-}
-
-#[test]
-fn a_connection_does_not_keep_what_its_user_may_no_longer_do() {
-    let (cluster, mut admin) = closed();
-    let mut blocked = user(&mut admin, &cluster, "u", "+@all +monitor ~*");
-    let mut subscriber = user(&mut admin, &cluster, "u", "on");
-    let mut monitor = user(&mut admin, &cluster, "u", "on");
-    subscriber.check("SUBSCRIBE c", "[subscribe c :1]");
-    blocked.start("BLPOP q 0");
-    admin.until("INFO clients", "blocked_clients:1");
-    monitor.check("MONITOR", "OK");
-
-    admin.check("ACL SETUSER u resetkeys ~a:*", "OK");
-    admin.check("RPUSH q v; PUBLISH c m", ":1; :1");
-    assert_eq!(monitor.next(), None);
-    blocked.expect(NO_KEY);
-    blocked.check("PING", "PONG");
-    subscriber.expect("[message c m]");
-
-    admin.check("ACL SETUSER u -subscribe", "OK");
-    assert_eq!(subscriber.next(), None);
-    admin.check("LLEN q", ":1");
-}
-
-#[test]
 fn a_follower_that_has_not_applied_a_revocation_serves_neither_reads_nor_writes() {
     let cluster = TestCluster::start_with(3, with_logins());
     let at = cluster.wait_for_leader();
@@ -59,19 +22,6 @@ fn a_follower_that_has_not_applied_a_revocation_serves_neither_reads_nor_writes(
     reader.expect_start("-");
     reader.until("GET k", NO_KEY);
     admin.check("GET k", "old");
-}
-
-#[test]
-fn a_node_without_a_leader_reports_but_lets_no_client_affect_others() {
-    let mut cluster = TestCluster::start_with(3, with_logins());
-    let at = cluster.wait_for_leader();
-    let mut admin = close(&cluster, at);
-    cluster.kill((at + 1) % 3);
-    cluster.kill((at + 2) % 3);
-    for command in ["PUBLISH c m", "SUBSCRIBE c", "MONITOR", "CLIENT KILL ID 9"] {
-        admin.check_start(command, "-TRYAGAIN no leader");
-    }
-    admin.check_part("MEMORY DOCTOR", "This node stores");
 }
 
 #[test]
