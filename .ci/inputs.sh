@@ -48,6 +48,7 @@ declare -rA part_inputs=(
     ['backup-seeds']="$simulator $checks/backup-seeds $checks/simulator"
     ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
     ['shards']="$program $checks/shards $checks/clients $checks/support"
+    ['port-instructions']="$program $checks/port-instructions $checks/support"
     ['members']="$program scripts/chaos"
     ['alerts']="$simulator $metrics"
     ['helm']="$program deploy $checks/helm $checks/support"

@@ -2,9 +2,9 @@
 //!
 //! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
 //! docs, banned words, broken links, imports that violate the layering, code for one operating system
-//! outside of `system`, types of the ports that are spread over many files, and crates that `dist`
-//! does not optimise. Remarks are only printed: files, functions and lines over the style's size
-//! limits, which are guidelines.
+//! outside of `system`, types of the ports that are spread over many files, invariants without a check,
+//! and crates that `dist` does not optimise. Remarks are only printed: files, functions and lines over
+//! the style's size limits, which are guidelines.
 
 mod impls;
 mod invariants;
