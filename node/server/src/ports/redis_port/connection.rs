@@ -113,6 +113,7 @@ impl Connection {
             database: self.database,
             transaction: &self.transaction,
             only_receives: self.only_receives(),
+            is_no_loop: self.recipient.tracking.is_no_loop(),
             rights: self.login.gate.user().map(|user| &*user.rights),
             passed,
         }

@@ -9,7 +9,7 @@
 //! With           at once, as a part of its run     if it joins the run, or that is answered
 //! Last           at once                           when it is answered
 //! AfterEarlier   when the earlier ones have run    at once
-//! Between        when the earlier ones have run    when it has started
+//! Between        now if those have, else as Alone  when it has started
 //! Alone          when they are answered            when it has started, and its task has ended
 //! ```
 //!

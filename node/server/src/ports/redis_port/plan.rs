@@ -39,7 +39,7 @@ pub(super) struct Plan<'a> {
     pub(super) locality: Locality,
 }
 
-/// Where a command runs. Each has its module in `run`.
+/// Where a command runs. `Runners::start` names the runner of each.
 #[derive(Debug)]
 pub(super) enum Place<'a> {
     /// It needs no state but that of its connection.
@@ -151,9 +151,12 @@ pub(super) fn plan<'a>(
     let plan = Plan { place, locality };
     // Refusals precede the queue, so that they fail an open transaction.
     refusals::check(command, arguments, &plan, facts)?;
-    // The pause comes last: a command that is refused anyway does not wait for it.
+    // A command that is refused anyway does not wait for the pause.
     if facts.node.pause != Pause::Off && is_paused(command, facts) {
         return Err(Obstacle::Paused);
+    }
+    if matches!(plan.place, Place::Queued) && plan.is_for_own_shard() {
+        refusals::check_memory(command, facts.node)?;
     }
     Ok(plan)
 }

@@ -1,7 +1,7 @@
-//! The ways of running a command: one module for each [`Place`].
+//! The ways of running a command, by its [`Place`].
 //!
-//! A runner has its own state, and gets the [`Parts`] that all share. It passes a command on to
-//! another runner with [`Parts::hand_to`], so none sees the session or the state of another.
+//! A runner has its own state, and gets the [`Parts`] that all share. Blocking commands and deletes
+//! also get the [`Log`]. Otherwise a runner passes a command on with [`Parts::hand_to`].
 
 pub(super) mod blocking;
 mod delete;
@@ -16,6 +16,7 @@ mod task;
 mod transaction;
 pub(super) mod view;
 
+use kelp_raft::ReplyStatus;
 use kelp_redis::route::TransactionCommand;
 
 use super::RedisContext;
@@ -105,11 +106,14 @@ impl Runners {
     pub(super) fn take_outcomes(&mut self, parts: &mut Parts) {
         while let Some((mut mark, outcome)) = parts.lane.next_outcome() {
             if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &outcome {
-                parts
-                    .connection
-                    .recipient
-                    .tracking
-                    .note_own_write(reply.revision);
+                // A false condition reports the revision of another write.
+                if reply.status != ReplyStatus::ConditionFalse {
+                    parts
+                        .connection
+                        .recipient
+                        .tracking
+                        .note_own_write(reply.revision);
+                }
                 parts.replies.pipeline.note_executed(mark.slot);
                 if mark.kind == RequestKind::Wait {
                     let Some(answered) =
@@ -199,7 +203,7 @@ impl Runners {
             Place::Task(work) => task::start(parts, mark, work, command, words),
             Place::Shard(target) => self.relay.start(parts, mark, command, words, target),
             Place::Spread => relay::spread(parts, mark, command, words),
-            Place::Queued => transaction::queue(parts, mark, plan, command, words),
+            Place::Queued => transaction::queue(parts, mark, command, words),
             Place::Transaction(TransactionCommand::Watch) => {
                 transaction::watch(parts, mark, plan.locality, command, words);
             }

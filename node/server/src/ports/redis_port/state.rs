@@ -1,7 +1,6 @@
 //! The parts of one connection's state, each with its own invariants.
 //!
-//! The session holds one of each, and connects them with the socket, the lane and the registry. They
-//! know neither the session nor each other, except that a transaction owns its watched keys.
+//! They know neither their owners nor each other, except that a transaction owns its watched keys.
 
 mod chunked_delete;
 mod pipeline;

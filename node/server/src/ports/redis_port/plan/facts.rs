@@ -16,11 +16,13 @@ pub(crate) struct Facts<'a> {
     pub(crate) transaction: &'a Transaction,
     /// Whether the connection is a subscriber in RESP2.
     pub(crate) only_receives: bool,
+    /// Whether it tracks keys, except for its own writes.
+    pub(crate) is_no_loop: bool,
     pub(crate) rights: Option<&'a Rights>,
     pub(crate) passed: Passed,
 }
 
-/// The state of the node, which is read once for the commands of a pass.
+/// The state of the node. The commands of a pass share it, until one may have changed it.
 #[derive(Default)]
 pub(crate) struct NodeFacts {
     pub(crate) admission: Admission,

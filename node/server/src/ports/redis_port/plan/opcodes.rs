@@ -42,6 +42,8 @@ pub(super) fn place_of<'a>(
     };
     Ok(match opcode {
         Opcode::Get => Place::View(Reading::Get),
+        // Only a request reports one revision for all that it has changed.
+        _ if facts.is_no_loop && settings.is_some() => REQUEST,
         // No such key exists, which is an error only for the opcode.
         Opcode::Delete | Opcode::Unlink
             if settings.is_some() && !arguments.from(1).all(is_valid_key) =>

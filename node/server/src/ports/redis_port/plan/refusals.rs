@@ -9,6 +9,7 @@ use kelp_redis::route::{
     ClientCommand, ConnectionCommand, DirectCommand, NodeCommand, Route, ServerCommand,
 };
 use kelp_redis::shard::Violation;
+use kelp_redis::table::Flag;
 use kelp_wire::Status;
 
 use super::facts::{Facts, NodeFacts};
@@ -89,6 +90,14 @@ pub(super) fn check(
         && plan.is_for_own_shard()
     {
         check_features(command, arguments, &plan.place, facts.node)?;
+    }
+    Ok(())
+}
+
+/// Apply refuses other commands beyond `maxmemory`. As in Redis, a queued one fails its transaction.
+pub(super) fn check_memory(command: &Command, node: &NodeFacts) -> Result<()> {
+    if command.has(Flag::DenyOom) && node.settings.is_some_and(|settings| settings.is_full) {
+        return Err(kelp_redis::Error::out_of_memory().into());
     }
     Ok(())
 }

@@ -58,6 +58,7 @@ impl Case {
             database: 0,
             transaction: &self.transaction,
             only_receives: false,
+            is_no_loop: false,
             rights: Some(&rights),
             passed: self.passed,
         };
@@ -96,6 +97,15 @@ fn options_choose_the_place() {
     case.check("sort k STORE l", "Log");
     case.check("xread streams k 0", "View");
     case.check("xread block 0 streams k 0", "Blocking");
+}
+
+#[test]
+fn a_command_of_the_node_holds_back_only_what_depends_on_it() {
+    let case = Case::new();
+    case.check("client id", "Node(Client(Id), AfterEarlier)");
+    case.check("publish c m", "Publish(Channel, AfterEarlier)");
+    case.check("subscribe c", "Node(Subscribe(Channel), Between)");
+    case.check("hello 3", "Node(Connection(Hello), Alone)");
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Deletes in chunks: a DEL or UNLINK that exceeds one log command, and FLUSHDB and FLUSHALL while
-//! the feature version has no Redis requests.
+//! A DEL or UNLINK of several keys, which takes chunks if it exceeds one log command. So do FLUSHDB
+//! and FLUSHALL while the feature version has no Redis requests.
 //!
-//! They are not atomic for other clients. At the end of a flush, all keys that existed at its start
-//! are gone, unless they were written again. Later commands on the same connection wait.
+//! Chunks are not atomic for other clients. At the end of a flush, all keys that existed at its
+//! start are gone, unless they were written again. Later commands on the same connection wait.
 
 use std::collections::VecDeque;
 

@@ -23,7 +23,6 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
 use crate::ports::redis_port::execute::{Call, Executed, request_too_large};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::plan::Plan;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
@@ -58,19 +57,10 @@ pub(crate) fn control(parts: &mut Parts, mark: Mark, control: TransactionCommand
 pub(crate) fn queue(
     parts: &mut Parts,
     mark: Mark,
-    plan: &Plan<'_>,
+
     command: &'static Command,
     arguments: Vec<Bytes>,
 ) {
-    if command.has(Flag::DenyOom)
-        && parts
-            .facts()
-            .settings
-            .is_some_and(|settings| settings.is_full)
-        && plan.is_for_own_shard()
-    {
-        return parts.reject(mark, kelp_redis::Error::out_of_memory().into());
-    }
     let queued = Queued::new(command, arguments, mark.bytes);
     if let Err(error) = parts.may_hold(queued.bytes) {
         let error = long_transaction_error(parts, &queued).unwrap_or(error);

@@ -78,6 +78,7 @@ pub(super) fn start(
         Ok(plan) => plan,
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
+    // Only a batch decides by the next command. Other turns are taken when the command starts.
     let turn = match plan.place {
         Place::Shard(target) => turn_in_shard(parts, incoming.command, target),
         _ => Turn::Pipelined,
@@ -87,7 +88,7 @@ pub(super) fn start(
         .admits(turn, &parts.replies.slots)
         .then_some(())?;
     if has_shards {
-        // It may rewrite the command, which is recorded as it is sent.
+        // Before the record: it may turn EVALSHA into the EVAL that is executed.
         runners.relay.prepare(parts, &plan, incoming);
     }
     record(parts, &plan, incoming);

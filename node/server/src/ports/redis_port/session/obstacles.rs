@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_raft::copy_step;
 use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_redis::command::Command;
+use kelp_redis::table::Flag;
 use tokio::sync::oneshot;
 
 use super::dispatch;
@@ -151,12 +153,28 @@ fn turn_away(parts: &mut Parts, mark: Mark, target: Target) {
 fn plan_again(parts: &mut Parts, mut mark: Mark, words: Vec<Bytes>, passed: Passed) {
     mark.started = parts.now();
     let command = mark.command.expect("it has passed the check of rights");
+    // Apply may see only an opcode, and not the command whose right was revoked meanwhile.
+    let connection = &parts.connection;
+    let database = connection
+        .transaction
+        .selected()
+        .unwrap_or(connection.database);
+    if !command.has(Flag::NoAuth)
+        && let Err(failure) = connection
+            .login
+            .check_again(|own| own.check_in(database, command, &words))
+    {
+        return parts.reject(mark, failure);
+    }
     parts.tasks.push(Box::new(move |runners, parts| {
-        let started = Arguments::of_words(words, |arguments| {
-            let mut incoming = Incoming::new(command, arguments, mark.bytes);
-            incoming.mark = Some(mark);
-            dispatch::start(runners, parts, &mut incoming, passed)
-        });
-        started.expect("all earlier commands are answered, so no batch is open");
+        let start = || {
+            Arguments::of_words(words, |arguments| {
+                let mut incoming = Incoming::new(command, arguments, mark.bytes);
+                incoming.mark = Some(mark);
+                dispatch::start(runners, parts, &mut incoming, passed)
+            })
+        };
+        copy_step(mark.bytes, start)
+            .expect("all earlier commands are answered, so no batch is open");
     }));
 }

@@ -225,7 +225,9 @@ impl Parts {
             (effect, true) => {
                 // First, so that only the writes that were sent can overtake it.
                 self.stop_pipeline(mark);
-                if effect == Effect::NotExecuted && !self.may_be_overtaken(mark) {
+                // After CLIENT REPLY OFF, the client would not learn that its next commands are refused.
+                let is_heard = self.replies.slots.is_on();
+                if effect == Effect::NotExecuted && is_heard && !self.may_be_overtaken(mark) {
                     return self.append_error(mark, failure.into_loading(), CommandResult::Refusal);
                 }
                 // Its slot stays open, or the client would take a later reply for this one.
