@@ -101,6 +101,7 @@ impl RespMetrics {
     }
 
     /// Counts finished commands by index; out of range means unknown. Refusals are not timed.
+    #[inline]
     pub(crate) fn finished(
         &self,
         command: usize,

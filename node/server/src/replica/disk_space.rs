@@ -44,6 +44,7 @@ pub(crate) struct DiskSpace {
 
 impl DiskSpace {
     /// Why writes that add data are refused, if they are.
+    #[inline]
     pub(crate) fn refusal(&self) -> Option<Arc<str>> {
         if !self.is_refusing.load(Ordering::Relaxed) {
             return None;

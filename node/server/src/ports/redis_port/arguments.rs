@@ -1,15 +1,21 @@
-//! The arguments of a command: in the input, and copied once if something needs that.
+//! The arguments of a command: in the input, and copied or parsed once if something needs that.
 
 use std::cell::OnceCell;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::OperationRef;
 use kelp_redis::Reply;
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
+
+use super::answer::Answer;
 
 pub(super) struct Arguments<'a> {
     /// The name comes first.
     pub(super) sent: RespArguments<'a>,
+    first: &'a [u8],
     copy: OnceCell<Vec<Bytes>>,
+    /// What they mean to an opcode. In a plan, it would be copied with every command.
+    pub(super) operation: OnceCell<Option<(Answer, OperationRef<'a>)>>,
 }
 
 impl<'a> Arguments<'a> {
@@ -17,7 +23,9 @@ impl<'a> Arguments<'a> {
     pub(super) fn new(sent: RespArguments<'a>) -> Self {
         Self {
             sent,
+            first: sent.get(1).unwrap_or_default(),
             copy: OnceCell::new(),
+            operation: OnceCell::new(),
         }
     }
 
@@ -36,7 +44,7 @@ impl<'a> Arguments<'a> {
     /// The argument after the name; empty if there is none.
     #[inline]
     pub(super) fn first(&self) -> &'a [u8] {
-        self.sent.get(1).unwrap_or_default()
+        self.first
     }
 
     /// The copy, in the form that handlers take.

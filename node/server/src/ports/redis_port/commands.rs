@@ -17,6 +17,7 @@ pub(crate) fn command_names() -> &'static [&'static str] {
 }
 
 /// The position of a command's label; beyond all for an unknown command.
+#[inline]
 pub(super) fn label_of(spec: Option<&Spec>) -> usize {
     static LABELS: LazyLock<Vec<usize>> = LazyLock::new(|| {
         let parents = table::all()

@@ -215,6 +215,7 @@ impl Connection {
     }
 
     /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
+    #[inline]
     pub(super) fn state_bytes(&self) -> usize {
         self.transaction.bytes()
             + self.recipient.bytes()
@@ -242,6 +243,7 @@ impl Connection {
 
     /// Takes a table that has changed within this pass. Call it between taking a view or a message
     /// and using it. Returns whether the user has changed.
+    #[inline]
     pub(super) fn follow_table(&mut self, replies: &mut Replies) -> bool {
         let has_changed = self.login.gate.refresh();
         if has_changed {

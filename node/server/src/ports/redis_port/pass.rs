@@ -87,6 +87,7 @@ impl Pass {
 
     /// Takes the view of the only voter, if the node is that. Returns whether the pass has one, on
     /// which the slots of its facts still hold.
+    #[inline]
     pub(super) fn take_view(&mut self, context: &RedisContext) -> bool {
         // The latency of the command counts from here.
         self.now(context);
@@ -120,6 +121,7 @@ impl Pass {
         self.now.is_some()
     }
 
+    #[inline]
     pub(super) fn end(&mut self) {
         (self.now, self.view, self.has_facts) = (None, None, false);
     }

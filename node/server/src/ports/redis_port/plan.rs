@@ -9,7 +9,6 @@ mod refusals;
 #[cfg(test)]
 mod tests;
 
-use kelp_raft::OperationRef;
 use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_redis::arguments::is;
 use kelp_redis::command::{Command, Property};
@@ -23,7 +22,6 @@ use kelp_redis::table::Flag;
 use kelp_redis::{Class, Settings};
 use kelp_wire::RespArguments;
 
-use super::answer::Answer;
 use super::arguments::Arguments;
 use super::listener::ServerKind;
 use super::order::Turn;
@@ -32,20 +30,20 @@ use crate::ports::shard::{Locality, OwnSlots, is_shared};
 
 use facts::{Facts, Pause};
 
-#[derive(Debug)]
-pub(super) struct Plan<'a> {
-    pub(super) place: Place<'a>,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Plan {
+    pub(super) place: Place,
     /// Always `Here` on the cluster-mode port, which does not relay.
     pub(super) locality: Locality,
 }
 
 /// Where a command runs. `Runners::start` names the runner of each.
-#[derive(Debug)]
-pub(super) enum Place<'a> {
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Place {
     /// It needs no state but that of its connection.
     Immediate,
     View(Reading),
-    Log(Form<'a>),
+    Log(Form),
     /// On a view, and through the log if it writes there.
     Script,
     Blocking,
@@ -75,9 +73,10 @@ pub(super) enum Reading {
 }
 
 /// What a write becomes in the log.
-#[derive(Debug)]
-pub(super) enum Form<'a> {
-    Operation(Answer, OperationRef<'a>),
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Form {
+    /// See [`opcodes::operation_of`].
+    Operation(Opcode),
     /// The batches of MSET.
     Puts,
     Request,
@@ -126,11 +125,11 @@ pub(super) enum Passed {
 
 /// The arity was checked. Of several errors, a client gets that of the first check here.
 #[inline]
-pub(super) fn plan<'a>(
+pub(super) fn plan(
     command: &'static Command,
-    arguments: &Arguments<'a>,
+    arguments: &Arguments<'_>,
     facts: &Facts<'_>,
-) -> Result<Plan<'a>, Obstacle> {
+) -> Result<Plan, Obstacle> {
     if facts.node.checks_slots && facts.passed < Passed::SlotRule {
         refusals::check_slot_rule(command, arguments, facts).map_err(Obstacle::CrossSlot)?;
     }
@@ -143,14 +142,14 @@ pub(super) fn plan<'a>(
         (route, _) if facts.transaction.is_open() && is_queued(route) => Place::Queued,
         // WATCH notes its keys before it is relayed.
         (_, Locality::Here | Locality::MayMove) | (Route::Node(NodeCommand::Transaction(_)), _) => {
-            own_place(command, arguments, locality, facts)?
+            own_place(command, arguments, locality, facts)
         }
         (_, Locality::Elsewhere(target)) => Place::Shard(target),
         (_, Locality::Spread) => Place::Spread,
     };
     let plan = Plan { place, locality };
     // Refusals precede the queue, so that they fail an open transaction.
-    refusals::check(command, arguments, &plan, facts)?;
+    refusals::check(command, arguments, plan, facts)?;
     // A command that is refused anyway does not wait for the pause.
     if facts.node.pause != Pause::Off && is_paused(command, facts) {
         return Err(Obstacle::Paused);
@@ -161,10 +160,10 @@ pub(super) fn plan<'a>(
     Ok(plan)
 }
 
-impl Plan<'_> {
+impl Plan {
     /// Whether the state of this shard, such as a full disk, concerns the command.
     #[inline]
-    pub(super) fn is_for_own_shard(&self) -> bool {
+    pub(super) fn is_for_own_shard(self) -> bool {
         matches!(self.locality, Locality::Here | Locality::MayMove)
     }
 }
@@ -220,23 +219,23 @@ fn locate(
 
 /// The place of a command that this shard executes.
 #[inline]
-fn own_place<'a>(
+fn own_place(
     command: &'static Command,
-    arguments: &Arguments<'a>,
+    arguments: &Arguments<'_>,
     locality: Locality,
     facts: &Facts<'_>,
-) -> Result<Place<'a>> {
+) -> Place {
     if facts.node.slots.is_some()
         && let Some(work) = work_among_shards(command, arguments, facts)
     {
-        return Ok(Place::Task(work));
+        return Place::Task(work);
     }
-    Ok(match command.route {
+    match command.route {
         // In chunks, it could not follow its slot.
         Route::Opcode(Opcode::Delete | Opcode::Unlink) if locality == Locality::MayMove => {
             Place::Log(Form::Request)
         }
-        Route::Opcode(opcode) => opcodes::place_of(opcode, arguments.sent, facts)?,
+        Route::Opcode(opcode) => opcodes::place_of(opcode, arguments, facts),
         Route::Stateless | Route::Container => Place::Immediate,
         Route::View => Place::View(Reading::Handler),
         Route::LogIfStoring if !has_store_option(arguments.sent) => Place::View(Reading::Handler),
@@ -251,7 +250,7 @@ fn own_place<'a>(
         // MULTI does not wait for earlier commands, so a transaction can be pipelined.
         Route::Node(NodeCommand::Transaction(control)) => Place::Transaction(control),
         Route::Node(node) => Place::Node(node, turn_of(node)),
-    })
+    }
 }
 
 #[inline(never)]
@@ -272,7 +271,7 @@ fn work_among_shards(
     }
 }
 
-fn direct_place(direct: DirectCommand, facts: &Facts<'_>) -> Place<'static> {
+fn direct_place(direct: DirectCommand, facts: &Facts<'_>) -> Place {
     let notifies = |own: Settings| own.notifies(Class::Keyspace) || own.notifies(Class::Keyevent);
     match direct {
         DirectCommand::ChangeLibraries if facts.is_cluster() => Place::Task(Work::Libraries),

@@ -26,8 +26,8 @@ use crate::ports::admission::{bulk_delete, deletes_much};
 use crate::ports::shard::{Locality, is_flush};
 
 #[inline]
-pub(super) fn record(parts: &mut Parts, plan: &Plan<'_>, incoming: &mut Incoming<'_>) {
-    let (command, arguments) = (incoming.command, &incoming.arguments);
+pub(super) fn record(parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
+    let (command, arguments) = (incoming.command, &*incoming.arguments);
     let (connection, facts) = (&parts.connection, parts.pass.facts(&parts.context));
     if deletes_much(command, arguments.sent.len() - 1) || command.is(Property::WrapsCommand) {
         incoming.is_major = audit_planned(connection, plan, command, arguments.words());
@@ -92,7 +92,7 @@ pub(super) fn audit_node_command(
 #[cold]
 fn audit_planned(
     connection: &Connection,
-    plan: &Plan<'_>,
+    plan: Plan,
     command: &'static Command,
     words: &[Bytes],
 ) -> bool {

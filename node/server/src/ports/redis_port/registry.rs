@@ -123,6 +123,7 @@ impl Registry {
     }
 
     /// How much longer a read or a write must wait.
+    #[inline]
     pub(super) fn pause_left(&self, is_write: bool) -> Option<Duration> {
         if !self.may_be_paused.load(Ordering::Acquire) {
             return None;

@@ -67,21 +67,16 @@ impl Runners {
 
     /// Starts a command at its place. The first three need no copy of its arguments.
     #[inline]
-    pub(super) fn start(
-        &mut self,
-        parts: &mut Parts,
-        plan: &Plan<'_>,
-        incoming: &mut Incoming<'_>,
-    ) {
+    pub(super) fn start(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
         self.staged.note(
             incoming.command,
             incoming.bytes,
             matches!(plan.place, Place::Queued),
         );
-        match &plan.place {
-            Place::View(reading) => self.view.start(parts, *reading, incoming),
+        match plan.place {
+            Place::View(reading) => self.view.start(parts, reading, incoming),
             Place::Log(form) => self.log.start(parts, form, incoming),
-            Place::Delete(deletion) => self.delete.start(parts, &mut self.log, *deletion, incoming),
+            Place::Delete(deletion) => self.delete.start(parts, &mut self.log, deletion, incoming),
             _ => self.start_copied(parts, plan, incoming),
         }
     }
@@ -160,7 +155,9 @@ impl Runners {
     /// Continues what has waited for a view, for earlier commands or for the client.
     #[inline]
     pub(super) fn advance(&mut self, parts: &mut Parts) {
-        self.view.serve_ready(parts);
+        if parts.lane.peek_ready().is_some() {
+            self.view.serve_ready(parts);
+        }
         // Held writes may have waited for those reads.
         parts.lane.release();
         self.settle(parts);
@@ -179,12 +176,13 @@ impl Runners {
         }
     }
 
+    #[inline]
     pub(super) fn allocated(&self) -> usize {
         self.log.allocated() + self.blocking.allocated()
     }
 
     #[inline(never)]
-    fn start_copied(&mut self, parts: &mut Parts, plan: &Plan<'_>, incoming: &mut Incoming<'_>) {
+    fn start_copied(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
         let (command, mark) = (incoming.command, incoming.open(parts));
         let words = incoming.arguments.take_words();
         match plan.place {

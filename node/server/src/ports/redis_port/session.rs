@@ -89,6 +89,7 @@ impl ProtocolSession for Session {
         &mut self.parts.replies.memory.output
     }
 
+    #[inline]
     fn sendable_bytes_max(&self) -> usize {
         self.runners.log.pops.probed_bytes_max(&self.parts)
     }
@@ -105,6 +106,7 @@ impl ProtocolSession for Session {
         }
     }
 
+    #[inline]
     fn input_begins(&mut self) {
         self.parts.end_failed_pipeline();
     }
@@ -155,10 +157,12 @@ impl ProtocolSession for Session {
             .closing_message(Failure::new(format!("OOM {text}")).caused_by(Status::Overloaded));
     }
 
+    #[inline]
     fn is_idle(&self) -> bool {
         self.parts.replies.slots.len() == 0
     }
 
+    #[inline]
     fn is_timed(&self) -> bool {
         self.messages.are_waiting
             || (self.parts.replies.slots.len() > 0 && self.parts.connection.blocked.is_none())
@@ -179,6 +183,7 @@ impl ProtocolSession for Session {
         }
     }
 
+    #[inline]
     fn is_killed(&self) -> bool {
         self.parts.connection.client.is_killed()
             || (self.parts.replies.slots.has_reached_close() && self.output().is_empty())

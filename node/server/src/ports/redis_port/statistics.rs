@@ -64,6 +64,7 @@ impl Statistics {
         lock(&self.errors).clear();
     }
 
+    #[inline]
     pub(super) fn finished(
         &self,
         spec: &Spec,

@@ -52,10 +52,12 @@ impl Recipient {
         }
     }
 
+    #[inline]
     pub(crate) fn is_subscribed(&self) -> bool {
         !self.subscribed.is_empty()
     }
 
+    #[inline]
     pub(crate) fn bytes(&self) -> usize {
         self.subscribed.bytes() + self.tracking.bytes()
     }

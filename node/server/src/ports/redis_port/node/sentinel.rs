@@ -246,7 +246,7 @@ impl Monitor<'_> {
         names.extend(self.context.master_names.iter().cloned());
         // Clients would take the further words of a name, which any user may choose, for addresses.
         names.retain(|name| !name.contains(char::is_whitespace));
-        let quorum = quorum(&self.context);
+        let quorum = quorum(self.context);
         let (switch, now) = (Switch { old, new, quorum }, registry.clock.monotonic());
         for subscriptions in [&registry.sentinel.subscriptions, &registry.subscriptions] {
             for name in &names {

@@ -15,19 +15,16 @@ use kelp_wire::RespArguments;
 
 use super::facts::Facts;
 use super::{Deletion, Form, Place, Reading};
-use crate::ports::failure::{Failure, Result};
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::answer::{Answer, value_too_large};
+use crate::ports::redis_port::arguments::Arguments;
 
 /// The place of a command with an opcode. It needs a Redis request for its options, its errors,
 /// notifications and eviction, or because its user lacks the right of the opcode, which is all that
 /// apply would see.
 #[inline]
-pub(super) fn place_of<'a>(
-    opcode: Opcode,
-    arguments: RespArguments<'a>,
-    facts: &Facts<'_>,
-) -> Result<Place<'a>> {
-    const REQUEST: Place<'_> = Place::Log(Form::Request);
+pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<'_>) -> Place {
+    const REQUEST: Place = Place::Log(Form::Request);
     let settings = &facts.node.settings;
     let allows = |action| facts.rights.is_some_and(|rights| rights.allow(action));
     let may_log = |operation: &OperationRef<'_>| {
@@ -35,30 +32,21 @@ pub(super) fn place_of<'a>(
             .rights
             .is_some_and(|rights| check_operation(rights, operation).is_ok())
     };
-    let checked = |answer, operation| match size_failure(&operation, facts.node.admission.features)
-    {
-        None => Ok(Place::Log(Form::Operation(answer, operation))),
-        Some(failure) => Err(failure),
-    };
-    Ok(match opcode {
+    match opcode {
         Opcode::Get => Place::View(Reading::Get),
         // Only a request reports one revision for all that it has changed.
         _ if facts.is_no_loop && settings.is_some() => REQUEST,
         // No such key exists, which is an error only for the opcode.
         Opcode::Delete | Opcode::Unlink
-            if settings.is_some() && !arguments.from(1).all(is_valid_key) =>
+            if settings.is_some() && !arguments.sent.from(1).all(is_valid_key) =>
         {
             REQUEST
         }
         Opcode::Unlink if !allows(Action::Delete) => REQUEST,
-        Opcode::Delete | Opcode::Unlink => {
-            match arguments.get(1).filter(|_| arguments.len() == 2) {
-                Some(key) => {
-                    return checked(Answer::Deleted { keys: 1 }, OperationRef::Delete { key });
-                }
-                None => Place::Delete(Deletion::Keys),
-            }
+        Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 2 => {
+            Place::Delete(Deletion::Keys)
         }
+        Opcode::Delete | Opcode::Unlink => Place::Log(Form::Operation(opcode)),
         Opcode::MultiSet | Opcode::Key(_)
             if settings.is_some_and(|settings| settings != Settings::default()) =>
         {
@@ -66,11 +54,13 @@ pub(super) fn place_of<'a>(
         }
         // A Redis request waits for the first raise of a new cluster.
         Opcode::MultiSet | Opcode::Key(_)
-            if settings.is_none() && needs_large_sizes(arguments.from(1)) =>
+            if settings.is_none() && needs_large_sizes(arguments.sent.from(1)) =>
         {
             REQUEST
         }
-        Opcode::MultiSet if arguments.len().is_multiple_of(2) || !allows(Action::Set) => REQUEST,
+        Opcode::MultiSet if arguments.sent.len().is_multiple_of(2) || !allows(Action::Set) => {
+            REQUEST
+        }
         Opcode::MultiSet => Place::Log(Form::Puts),
         // These use their opcodes only while the feature version has no Redis requests.
         Opcode::FlushDatabase
@@ -82,19 +72,36 @@ pub(super) fn place_of<'a>(
         }
         Opcode::FlushDatabase => Place::Delete(Deletion::Database),
         Opcode::FlushAll => Place::Delete(Deletion::AllDatabases),
-        Opcode::Key(opcode) => match single_operation(opcode, arguments) {
-            Some((answer, operation)) if may_log(&operation) => return checked(answer, operation),
+        Opcode::Key(_) => match operation_of(opcode, arguments) {
+            Some((_, operation)) if may_log(operation) => Place::Log(Form::Operation(opcode)),
             _ => REQUEST,
         },
-    })
+    }
+}
+
+/// The operation of a write to one key, with the form of its reply; `None` if none expresses the call.
+#[inline]
+pub(crate) fn operation_of<'a, 'input>(
+    opcode: Opcode,
+    arguments: &'a Arguments<'input>,
+) -> Option<&'a (Answer, OperationRef<'input>)> {
+    let key = arguments.first();
+    let parse = || match opcode {
+        Opcode::Key(opcode) => single_operation(opcode, key, arguments.sent),
+        Opcode::Delete | Opcode::Unlink => {
+            Some((Answer::Deleted { keys: 1 }, OperationRef::Delete { key }))
+        }
+        _ => None,
+    };
+    arguments.operation.get_or_init(parse).as_ref()
 }
 
 #[inline]
-fn single_operation(
+fn single_operation<'a>(
     opcode: KeyOpcode,
-    arguments: RespArguments<'_>,
-) -> Option<(Answer, OperationRef<'_>)> {
-    let key = arguments.get(1)?;
+    key: &'a [u8],
+    arguments: RespArguments<'a>,
+) -> Option<(Answer, OperationRef<'a>)> {
     Some(match opcode.parse(arguments)? {
         KeyWrite::Put {
             value,
@@ -148,6 +155,7 @@ fn expiry_of(ttl: Ttl) -> Expiry {
 }
 
 /// The error for a key or value of an invalid size.
+#[inline]
 pub(crate) fn size_failure(operation: &OperationRef<'_>, features: u32) -> Option<Failure> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {

@@ -1,7 +1,7 @@
 //! The commands that a connection, a port or the cluster does not take now.
 
 use bytes::Bytes;
-use kelp_raft::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
+use kelp_raft::{OWN_COMMANDS_FEATURES, OperationRef, REDIS_FEATURES};
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::own::once;
@@ -13,6 +13,7 @@ use kelp_redis::table::Flag;
 use kelp_wire::Status;
 
 use super::facts::{Facts, NodeFacts};
+use super::opcodes::{operation_of, size_failure};
 use super::{Form, Place, Plan, Reading};
 use crate::ports::admission::Admission;
 use crate::ports::failure::{Failure, Result};
@@ -71,12 +72,21 @@ pub(super) fn check_subscriber(command: &Command, facts: &Facts<'_>) -> Result<(
 pub(super) fn check(
     command: &'static Command,
     arguments: &Arguments<'_>,
-    plan: &Plan<'_>,
+    plan: Plan,
     facts: &Facts<'_>,
 ) -> Result<()> {
     let admission = &facts.node.admission;
+    let operation = match plan.place {
+        Place::Log(Form::Operation(opcode)) => operation_of(opcode, arguments).map(|(_, own)| own),
+        _ => None,
+    };
+    if let Some(operation) = operation
+        && let Some(failure) = size_failure(operation, admission.features)
+    {
+        return Err(failure);
+    }
     if admission.full_disk.is_some() && plan.is_for_own_shard() {
-        check_disk(command, &plan.place, admission)?;
+        check_disk(command, operation, admission)?;
     }
     if facts.transaction.is_open() && command.is(Property::OutsideTransactions) {
         return Err(Failure::of("ERR Command not allowed inside a transaction"));
@@ -89,7 +99,7 @@ pub(super) fn check(
     if (REDIS_FEATURES..OWN_COMMANDS_FEATURES).contains(&admission.features)
         && plan.is_for_own_shard()
     {
-        check_features(command, arguments, &plan.place, facts.node)?;
+        check_features(command, arguments, plan.place, facts.node)?;
     }
     Ok(())
 }
@@ -103,11 +113,13 @@ pub(super) fn check_memory(command: &Command, node: &NodeFacts) -> Result<()> {
 }
 
 #[cold]
-fn check_disk(command: &Command, place: &Place<'_>, admission: &Admission) -> Result<()> {
-    let reason = match place {
-        Place::Log(Form::Operation(_, operation)) if operation.may_add_data() => {
-            admission.full_disk.as_deref()
-        }
+fn check_disk(
+    command: &Command,
+    operation: Option<&OperationRef<'_>>,
+    admission: &Admission,
+) -> Result<()> {
+    let reason = match operation {
+        Some(operation) if operation.may_add_data() => admission.full_disk.as_deref(),
         _ => admission.disk_refusal(command),
     };
     reason.map_or(Ok(()), |reason| {
@@ -141,7 +153,7 @@ fn check_port(
 fn check_features(
     command: &Command,
     arguments: &Arguments<'_>,
-    place: &Place<'_>,
+    place: Place,
     node: &NodeFacts,
 ) -> Result<()> {
     // Every version knows the opcodes.

@@ -82,7 +82,7 @@ fn a_usual_command_is_planned_without_a_copy() {
             case.kind = kind;
             assert!(!case.check("get b", "View(Get)"));
             assert!(!case.check("hget b f", "View(Handler)"));
-            assert!(!case.check("set b v", "Log(Operation(Ok, Put"));
+            assert!(!case.check("set b v", "Log(Operation(Key(Set)))"));
             assert!(!case.check("hset b f v", "Log(Request)"));
         }
     }

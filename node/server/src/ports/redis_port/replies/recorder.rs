@@ -152,6 +152,7 @@ impl Recorder {
 }
 
 /// Whether whole commands are wanted. Otherwise SLOWLOG gets the name and the start of the key.
+#[inline]
 pub(crate) fn is_observed(context: &RedisContext) -> bool {
     has_monitors(context) || context.parameters.get(Local::SlowMicros) < SLOW_MICROS.cast_unsigned()
 }

@@ -40,7 +40,7 @@ impl Delete {
         parts: &mut Parts,
         log: &mut Log,
         deletion: Deletion,
-        incoming: &Incoming<'_>,
+        incoming: &Incoming<'_, '_>,
     ) {
         let (mark, arguments) = (incoming.open(parts), incoming.arguments.sent);
         let (database, features) = (parts.connection.database, parts.facts().admission.features);

@@ -14,9 +14,9 @@ use crate::ports::redis_port::mark::Mark;
 /// The list of this many arguments is as small as the rest of a command's metadata.
 const ARGUMENT_COUNT_FREE: usize = 4;
 
-pub(crate) struct Incoming<'a> {
+pub(crate) struct Incoming<'a, 'input> {
     pub(crate) command: &'static Command,
-    pub(crate) arguments: Arguments<'a>,
+    pub(crate) arguments: &'a mut Arguments<'input>,
     /// Its length as it was sent.
     pub(crate) bytes: usize,
     /// Whether it is a bulk delete.
@@ -25,9 +25,13 @@ pub(crate) struct Incoming<'a> {
     pub(crate) mark: Option<Mark>,
 }
 
-impl<'a> Incoming<'a> {
+impl<'a, 'input> Incoming<'a, 'input> {
     #[inline]
-    pub(crate) fn new(command: &'static Command, arguments: Arguments<'a>, bytes: usize) -> Self {
+    pub(crate) fn new(
+        command: &'static Command,
+        arguments: &'a mut Arguments<'input>,
+        bytes: usize,
+    ) -> Self {
         Self {
             command,
             arguments,

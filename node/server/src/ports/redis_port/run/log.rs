@@ -31,6 +31,7 @@ use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::Form;
 use crate::ports::redis_port::plan::opcodes::needs_large_sizes;
+use crate::ports::redis_port::plan::opcodes::operation_of;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::state::{Supplies, Supply};
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -49,15 +50,12 @@ pub(crate) struct Log {
 
 impl Log {
     #[inline]
-    pub(crate) fn start(
-        &mut self,
-        parts: &mut Parts,
-        form: &Form<'_>,
-        incoming: &mut Incoming<'_>,
-    ) {
+    pub(crate) fn start(&mut self, parts: &mut Parts, form: Form, incoming: &mut Incoming<'_, '_>) {
         let mut mark = incoming.open(parts);
         match form {
-            Form::Operation(answer, operation) => {
+            Form::Operation(opcode) => {
+                let (answer, operation) =
+                    operation_of(opcode, incoming.arguments).expect("the plan has found it");
                 mark.wait = Wait::Write(*answer);
                 self.submit(
                     parts,
@@ -181,7 +179,7 @@ impl Log {
 
     /// Encodes a small request straight from the input. One that is large or may have to wait is copied.
     #[inline(never)]
-    fn request(&mut self, parts: &mut Parts, mut mark: Mark, incoming: &mut Incoming<'_>) {
+    fn request(&mut self, parts: &mut Parts, mut mark: Mark, incoming: &mut Incoming<'_, '_>) {
         let is_direct = mark.bytes <= GROUPED_BYTES_MAX
             && !(incoming.command.is(Property::WrapsCommand) && self.has_waiting_message(parts));
         let facts = parts.facts();

@@ -130,6 +130,7 @@ impl Parts {
     }
 
     /// Updates what CLIENT LIST shows.
+    #[inline]
     pub(crate) fn update_details(&mut self) {
         let last_command = self
             .pass
@@ -142,6 +143,7 @@ impl Parts {
         (details.queued, details.watched) = self.connection.transaction.counts();
     }
 
+    #[inline]
     pub(crate) fn end_pass(&mut self) {
         self.tasks.end_pass();
         self.replies.recorder.update_metrics(&self.context);
@@ -151,6 +153,7 @@ impl Parts {
         self.pass.end();
     }
 
+    #[inline]
     pub(crate) fn allocated(&self) -> usize {
         let slots = &self.replies.slots;
         self.lane.allocated()

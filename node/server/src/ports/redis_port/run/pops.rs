@@ -89,6 +89,7 @@ impl Pops {
 
     /// How many bytes may be written now. A closed socket accepts the first write and fails only
     /// later ones, so a single byte goes ahead of the reply to a pop.
+    #[inline]
     pub(crate) fn probed_bytes_max(&self, parts: &Parts) -> usize {
         if !parts.connection.has_closed_its_side() || parts.replies.slots.undelivered().is_empty() {
             return usize::MAX;
@@ -100,6 +101,7 @@ impl Pops {
         }
     }
 
+    #[inline]
     pub(crate) fn note_sent(&mut self, parts: &mut Parts, bytes: usize) {
         parts.replies.slots.undelivered_mut().sent(bytes);
         if parts.connection.has_closed_its_side() && self.probed.is_none() {

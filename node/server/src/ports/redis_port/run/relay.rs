@@ -70,8 +70,8 @@ impl Relay {
     pub(crate) fn prepare(
         &mut self,
         parts: &mut Parts,
-        plan: &Plan<'_>,
-        incoming: &mut Incoming<'_>,
+        plan: Plan,
+        incoming: &mut Incoming<'_, '_>,
     ) {
         if incoming.command.group == Group::Scripting && !parts.connection.is_cluster() {
             complete_script(parts, plan.locality, incoming);
@@ -338,7 +338,7 @@ pub(crate) fn exec_elsewhere(
 }
 
 /// Gives EVALSHA the source of its script, if its shard may lack that.
-fn complete_script(parts: &mut Parts, locality: Locality, incoming: &mut Incoming<'_>) {
+fn complete_script(parts: &mut Parts, locality: Locality, incoming: &mut Incoming<'_, '_>) {
     let owner = match locality {
         Locality::Elsewhere(target) => owner_of(parts, target),
         _ => Owner::Here,

@@ -67,7 +67,7 @@ impl View {
         &mut self,
         parts: &mut Parts,
         reading: Reading,
-        incoming: &mut Incoming<'_>,
+        incoming: &mut Incoming<'_, '_>,
     ) {
         let answered = match reading {
             Reading::Get => get_directly(parts, incoming),
@@ -79,11 +79,13 @@ impl View {
         }
     }
 
+    #[inline]
     pub(crate) fn end_pass(&mut self) {
         self.cached_reads.end_pass();
     }
 
     /// The read that all other replies wait for is served even if those fill the memory.
+    #[inline(never)]
     pub(crate) fn serve_ready(&mut self, parts: &mut Parts) {
         while let Some(next) = parts.lane.peek_ready()
             && !parts.time_slice.is_used()
@@ -98,7 +100,7 @@ impl View {
 
     /// Like [`get_directly`], with the command's handler.
     #[inline(never)]
-    fn read_directly(&mut self, parts: &mut Parts, incoming: &Incoming<'_>) -> Option<()> {
+    fn read_directly(&mut self, parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Option<()> {
         // A longer command would exceed the budget, and is not worth a copy.
         let is_short = (incoming.bytes as u64) < TURN_WORK_MAX / 8;
         (is_short && incoming.command.has(Flag::ReadOnly) && may_answer_directly(parts))
@@ -330,9 +332,9 @@ fn checked_rights(parts: &Parts) -> Arc<Rights> {
 }
 
 #[inline(never)]
-fn wait_for_view(parts: &mut Parts, reading: Reading, incoming: &mut Incoming<'_>) {
+fn wait_for_view(parts: &mut Parts, reading: Reading, incoming: &mut Incoming<'_, '_>) {
     let (mark, database) = (incoming.open(parts), parts.connection.database);
-    let arguments = &mut incoming.arguments;
+    let arguments = &mut *incoming.arguments;
     let job = match reading {
         Reading::Get => Read::Get(database, Bytes::copy_from_slice(arguments.first())),
         Reading::Handler => Read::Request(parts.connection.single_call(arguments.take_words())),
@@ -346,7 +348,7 @@ fn wait_for_view(parts: &mut Parts, reading: Reading, incoming: &mut Incoming<'_
 /// Answers a GET while it is parsed, if its value is in memory. Otherwise, and on errors, it does
 /// nothing and returns `None`.
 #[inline]
-fn get_directly(parts: &mut Parts, incoming: &Incoming<'_>) -> Option<()> {
+fn get_directly(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Option<()> {
     may_answer_directly(parts).then_some(())?;
     let reply = cached_value(
         parts.pass.view()?,
@@ -378,12 +380,12 @@ fn may_answer_directly(parts: &mut Parts) -> bool {
 #[inline]
 pub(super) fn take_view(parts: &mut Parts) -> bool {
     // A view must be newer than the registration of the keys that a client tracks.
-    if parts.connection.recipient.tracking.is_on() {
-        return false;
-    }
-    if parts.pass.view().is_some() {
-        return true;
-    }
+    !parts.connection.recipient.tracking.is_on()
+        && (parts.pass.view().is_some() || take_new_view(parts))
+}
+
+#[inline(never)]
+fn take_new_view(parts: &mut Parts) -> bool {
     let has_slots = parts.pass.take_view(&parts.context);
     // Later commands use the view too, so the table is followed even if the slots have changed.
     parts.pass.view().is_some() && !parts.connection.follow_table(&mut parts.replies) && has_slots
@@ -391,6 +393,7 @@ pub(super) fn take_view(parts: &mut Parts) -> bool {
 
 /// Appends the reply to a read that has no slot. Without memory for it, it does nothing and
 /// returns `None`.
+#[inline]
 fn answer_directly(
     parts: &mut Parts,
     command: &'static Command,

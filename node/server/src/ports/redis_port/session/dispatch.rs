@@ -36,7 +36,7 @@ pub(super) fn command(
     if found.is_none() && take_preamble(parts, name, sent).is_some() {
         return Some(Flow::Continue);
     }
-    let arguments = Arguments::new(sent);
+    let arguments = &mut Arguments::new(sent);
     let allowed = if parts.connection.is_sentinel() && sentinel_mode::lacks(name) {
         found = None;
         Err(sentinel_mode::unknown_command(name))
@@ -44,7 +44,7 @@ pub(super) fn command(
         // This precedes the check of rights, which may wait or log in.
         Err(parts.behind_failure())
     } else {
-        rights::allow(parts, &mut found, &arguments)?
+        rights::allow(parts, &mut found, arguments)?
     };
     match allowed {
         Ok(command) => start(
@@ -67,14 +67,14 @@ pub(super) fn command(
 pub(super) fn start(
     runners: &mut Runners,
     parts: &mut Parts,
-    incoming: &mut Incoming<'_>,
+    incoming: &mut Incoming<'_, '_>,
     passed: Passed,
 ) -> Option<()> {
     let facts = parts
         .connection
         .facts(parts.pass.facts(&parts.context), passed);
     let has_shards = facts.node.slots.is_some();
-    let plan = match plan(incoming.command, &incoming.arguments, &facts) {
+    let plan = match plan(incoming.command, incoming.arguments, &facts) {
         Ok(plan) => plan,
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
@@ -89,10 +89,10 @@ pub(super) fn start(
         .then_some(())?;
     if has_shards {
         // Before the record: it may turn EVALSHA into the EVAL that is executed.
-        runners.relay.prepare(parts, &plan, incoming);
+        runners.relay.prepare(parts, plan, incoming);
     }
-    record(parts, &plan, incoming);
-    runners.start(parts, &plan, incoming);
+    record(parts, plan, incoming);
+    runners.start(parts, plan, incoming);
     // Only now: EXEC registers the keys of its commands while it starts.
     parts.connection.forget_caching(incoming.command);
     Some(())

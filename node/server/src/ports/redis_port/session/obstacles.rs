@@ -29,7 +29,7 @@ use crate::ports::shard::Owner;
 pub(super) fn meet(
     runners: &mut Runners,
     parts: &mut Parts,
-    incoming: &mut Incoming<'_>,
+    incoming: &mut Incoming<'_, '_>,
     obstacle: Obstacle,
 ) -> Option<()> {
     let failure = match obstacle {
@@ -168,8 +168,8 @@ fn plan_again(parts: &mut Parts, mut mark: Mark, words: Vec<Bytes>, passed: Pass
     }
     parts.tasks.push(Box::new(move |runners, parts| {
         let start = || {
-            Arguments::of_words(words, |arguments| {
-                let mut incoming = Incoming::new(command, arguments, mark.bytes);
+            Arguments::of_words(words, |mut arguments| {
+                let mut incoming = Incoming::new(command, &mut arguments, mark.bytes);
                 incoming.mark = Some(mark);
                 dispatch::start(runners, parts, &mut incoming, passed)
             })

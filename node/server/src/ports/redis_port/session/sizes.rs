@@ -23,6 +23,7 @@ pub(crate) struct Oversized {
 }
 
 /// Whether the command may be well formed, and is over a limit of the parser or of this node.
+#[inline]
 pub(crate) fn is_oversized(parts: &Parts, step: &Step<'_>) -> bool {
     match step {
         Ok(RespStep::Command { .. }) => false,

@@ -178,6 +178,7 @@ impl Parts {
     }
 
     /// Lets commands run again if the input that has just begun is no part of the failed pipeline.
+    #[inline]
     pub(crate) fn end_failed_pipeline(&mut self) {
         if self.replies.pipeline.has_failed()
             && self.replies.slots.len() == 0

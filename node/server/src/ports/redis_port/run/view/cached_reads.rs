@@ -70,6 +70,7 @@ impl CachedReads {
         }
     }
 
+    #[inline]
     pub(crate) fn end_pass(&mut self) {
         self.overlay = None;
     }
