@@ -273,8 +273,16 @@ impl Injector<'_> {
     }
 
     /// Returns whether the condition came true in time. It also gets the ids of all servers.
-    async fn wait_until(&mut self, mut holds: impl FnMut(&View, &[u16]) -> bool) -> bool {
-        let deadline = Instant::now() + RECOVERY_TIME_MAX;
+    async fn wait_until(&mut self, holds: impl FnMut(&View, &[u16]) -> bool) -> bool {
+        self.wait_within(RECOVERY_TIME_MAX, holds).await
+    }
+
+    async fn wait_within(
+        &mut self,
+        time_max: Duration,
+        mut holds: impl FnMut(&View, &[u16]) -> bool,
+    ) -> bool {
+        let deadline = Instant::now() + time_max;
         while self.goes_on() && Instant::now() < deadline {
             if holds(&self.servers.look().await, &self.servers.ids()) {
                 return true;

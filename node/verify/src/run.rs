@@ -22,14 +22,14 @@ use crate::hashes::Hashes;
 use crate::injector::{CALM, Injector};
 use crate::routes::{HostRoutes, Routes};
 use crate::servers::Servers;
-use crate::stress::{Sequence, Stress};
+use crate::stress::{CATCH_UP_TIME_MAX, Sequence, Stress};
 use crate::verdict::{Conclusion, Verdict};
 
 /// The approximate number of clients of each workload. More make the search for an order slow.
 const CLIENTS: u8 = 5;
 
 /// Longer than any call of a client.
-const STOP_TIME_MAX: Duration = Duration::from_secs(30);
+const STOP_TIME_MAX: Duration = Duration::from_secs(70);
 
 /// The last reads of the longest run take about a minute.
 const LAST_READS_TIME_MAX: Duration = Duration::from_mins(10);
@@ -134,7 +134,13 @@ pub async fn run_with(
         if !is_broken {
             run.note_missing_faults(&struck);
             run.read_last(&workloads).await;
-            join_all(shards.iter().map(|shard| run.compare_replicas(shard))).await;
+            let time_max = stress.map_or(COMPARE_TIME_MAX, |_| CATCH_UP_TIME_MAX);
+            join_all(
+                shards
+                    .iter()
+                    .map(|shard| run.compare_replicas(shard, time_max)),
+            )
+            .await;
         }
     };
     tokio::select! {
@@ -236,7 +242,7 @@ impl Run<'_> {
         let (begun, rng) = (Instant::now(), Random::new(self.plan.seed).fork("faults"));
         match sequence {
             Sequence::Rounds(count) => injector.kill_in_rounds(count, bulk, &rng, say).await,
-            Sequence::Replacement => injector.replace_nodes(&rng, say).await,
+            Sequence::Replacement => injector.replace_nodes(bulk, &rng, say).await,
         };
         injector
             .pass(self.plan.time.saturating_sub(begun.elapsed()))
@@ -331,12 +337,12 @@ impl Run<'_> {
     }
 
     /// Looks until all nodes were seen at one log index. Their hashes must be equal there.
-    async fn compare_replicas(&self, servers: &Servers) {
+    async fn compare_replicas(&self, servers: &Servers, time_max: Duration) {
         let ids = servers.ids();
         if !servers.is_kelp() || ids.len() == 1 {
             return;
         }
-        let deadline = Instant::now() + COMPARE_TIME_MAX;
+        let deadline = Instant::now() + time_max;
         let mut hashes = Hashes::default();
         while Instant::now() < deadline {
             let view = servers.look().await;

@@ -9,6 +9,9 @@ use crate::injector::REPLACEMENT_STEPS;
 /// A round or a step usually takes less, without its calm.
 const STEP_TIME: Duration = Duration::from_secs(5);
 
+/// Under the bulk load, a node may need a copy of a large state.
+pub(crate) const CATCH_UP_TIME_MAX: Duration = Duration::from_mins(1);
+
 /// The bulk load, and the faults that need it.
 #[derive(Clone, Copy, Debug)]
 pub struct Stress {

@@ -56,6 +56,8 @@ pub struct Bulk {
     ledger: Arc<Mutex<Ledger>>,
     /// The latest start of an acknowledged write.
     served: Arc<Mutex<Monotonic>>,
+    /// The number of the first key that each writer uses.
+    first_key: Arc<Mutex<u64>>,
 }
 
 impl Bulk {
@@ -65,13 +67,19 @@ impl Bulk {
             options,
             ledger: Arc::default(),
             served: Arc::default(),
+            first_key: Arc::default(),
         }
     }
 
     /// How many keys must still be written before the first fault.
     pub fn unfilled(&self) -> u64 {
         let all = u64::from(self.options.writers) * u64::from(self.options.keys_per_writer);
-        (all - lock(&self.ledger).key_count()) * u64::from(self.options.fills)
+        all.saturating_sub(lock(&self.ledger).key_count()) * u64::from(self.options.fills)
+    }
+
+    /// Moves the writers to new keys. No later write then hides the loss of an earlier one.
+    pub fn use_new_keys(&self) {
+        *lock(&self.first_key) += u64::from(self.options.keys_per_writer);
     }
 
     /// Whether a write that began after `time` was acknowledged.
@@ -103,7 +111,7 @@ impl Bulk {
         );
         while !*stopped.borrow() {
             let (first, began) = (unfilled.next(), env.now());
-            let place = first.unwrap_or_else(|| rng.below(key_count));
+            let place = *lock(&self.first_key) + first.unwrap_or_else(|| rng.below(key_count));
             let key = env.target().key(format!("{NAME}/{number:03}/{place:05}"));
             let (digest, error) = if first.is_none() && rng.chance(DELETE_PERMILLE) {
                 (None, writer.delete(&key).await.err())

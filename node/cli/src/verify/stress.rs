@@ -15,9 +15,13 @@ const VALUE_BYTES_MIN: u64 = 32;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("sequence").requires("writers").conflicts_with("faults"))]
+// Clap does not require an argument that conflicts with a given one, so all of them must conflict.
+#[command(group = ArgGroup::new("stress").multiple(true)
+    .args(["writers", "keys", "value_bytes", "fill", "rounds", "replace_nodes", "calm"])
+    .conflicts_with_all(["shards", "database", "self_test"]))]
 pub(super) struct StressArgs {
     /// Add the bulk load: this many clients that write without pauses, beyond --rate
-    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=WRITERS_MAX), conflicts_with_all = ["shards", "database", "self_test"])]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=WRITERS_MAX))]
     writers: Option<u32>,
     /// Keys of each writer
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u32).range(1..), requires = "writers")]
@@ -35,7 +39,7 @@ pub(super) struct StressArgs {
     #[arg(long, group = "sequence", conflicts_with = "nodes")]
     replace_nodes: bool,
     /// Time of load between two rounds or steps; up to twice as long
-    #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_duration, requires = "sequence")]
+    #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_duration, requires = "sequence", conflicts_with = "faults")]
     calm: Duration,
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use kelp_history::Mark;
 use kelp_server::ports::members::RequestedChange;
-use kelp_workloads::Random;
-use tokio::time::{sleep, timeout};
+use kelp_workloads::{Bulk, Random};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Injector, TICK};
 use crate::effect::report;
@@ -30,12 +30,14 @@ const DOWN_TIME_MAX: Duration = Duration::from_millis(500);
 impl Injector<'_> {
     pub(crate) async fn replace_nodes(
         &mut self,
+        bulk: &Bulk,
         rng: &Random,
         say: &mut dyn FnMut(&str),
     ) -> Option<()> {
         for count in COUNTS {
             self.pass(self.calm).await;
             self.goes_on().then_some(())?;
+            bulk.use_new_keys();
             let old = self.servers.ids();
             let (adds, leaving) = (count >= old.len(), (count <= old.len()).then_some(old[0]));
             let text = match leaving {
@@ -62,7 +64,7 @@ impl Injector<'_> {
         rng: &Random,
     ) -> Option<String> {
         if adds {
-            self.act(Action::Add).await.then_some(())?;
+            self.add_node().await?;
         }
         let (servers, all) = (self.servers.clone(), self.nemesis.members().ids);
         let mut staying = all.clone();
@@ -106,6 +108,19 @@ impl Injector<'_> {
             "n{killed} was killed, and the voters are {}",
             names(&staying)
         ))
+    }
+
+    /// The kill of the last step may still cause an election, so the request is repeated.
+    async fn add_node(&mut self) -> Option<()> {
+        let deadline = Instant::now() + STEP_TIME_MAX / 2;
+        while let Err(problem) = self.nemesis.act(Action::Add).await {
+            if Instant::now() >= deadline {
+                self.give_up(problem);
+            }
+            self.pass(TICK).await;
+            self.goes_on().then_some(())?;
+        }
+        Some(())
     }
 
     /// Kills a node, and starts it again unless it was removed meanwhile.

@@ -10,16 +10,20 @@ use crate::effect::report;
 use crate::fault::Action;
 use crate::names;
 use crate::servers::{View, leader};
+use crate::stress::CATCH_UP_TIME_MAX;
 
 const KILL_ALL_EVERY: u32 = 5;
 const TORN_PERMILLE: u64 = 500;
+
+/// Many elections.
+const OUTAGE_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl Injector<'_> {
     /// Waits until the data has its full size.
     pub(crate) async fn await_fill(&mut self, bulk: &Bulk) -> Option<()> {
         while let left @ 1.. = bulk.unfilled() {
             let lack = format!("{left} keys were not written");
-            self.demand(&lack, &mut |_, _| bulk.unfilled() < left)
+            self.demand(CATCH_UP_TIME_MAX, &lack, &mut |_, _| bulk.unfilled() < left)
                 .await?;
         }
         Some(())
@@ -38,7 +42,7 @@ impl Injector<'_> {
         for round in 1..=count {
             self.pass(rng.duration(Duration::ZERO, self.calm)).await;
             let mut leading = None;
-            self.demand("no node leads", &mut |view, _| {
+            self.demand(OUTAGE_TIME_MAX, "no node leads", &mut |view, _| {
                 leading = leader(view);
                 leading.is_some()
             })
@@ -82,10 +86,14 @@ impl Injector<'_> {
         }
         let has_majority = 2 * victims.len() < self.servers.nodes.len();
         let (killed, mut is_silent) = (self.env.now(), false);
-        self.demand("writes do not continue after a kill", &mut |view, _| {
-            is_silent = !victims.iter().any(|node| view.contains_key(node));
-            !has_majority || bulk.has_written_since(killed)
-        })
+        self.demand(
+            OUTAGE_TIME_MAX,
+            "writes do not continue after a kill",
+            &mut |view, _| {
+                is_silent = !victims.iter().any(|node| view.contains_key(node));
+                !has_majority || bulk.has_written_since(killed)
+            },
+        )
         .await?;
         if let Err(problem) = torn
             .iter()
@@ -97,23 +105,34 @@ impl Injector<'_> {
             self.act(Action::Start(*node)).await.then_some(())?;
         }
         let (started, mut committed) = (self.env.now(), None);
-        self.demand("not all nodes answer after a restart", &mut |view, ids| {
-            committed = ids
-                .iter()
-                .filter_map(|id| report(view, *id)?.committed)
-                .max();
-            view.len() == ids.len()
-        })
+        self.demand(
+            CATCH_UP_TIME_MAX,
+            "not all nodes answer after a restart",
+            &mut |view, ids| {
+                committed = ids
+                    .iter()
+                    .filter_map(|id| report(view, *id)?.committed)
+                    .max();
+                view.len() == ids.len()
+            },
+        )
         .await?;
-        self.demand("a restarted node does not catch up", &mut |view, _| {
-            let has_all = |id: &u16| report(view, *id).is_some_and(|own| own.applied >= committed);
-            victims.iter().all(has_all)
-        })
+        self.demand(
+            CATCH_UP_TIME_MAX,
+            "a restarted node does not catch up",
+            &mut |view, _| {
+                let has_all =
+                    |id: &u16| report(view, *id).is_some_and(|own| own.applied >= committed);
+                victims.iter().all(has_all)
+            },
+        )
         .await?;
         let back = self.env.now();
         let lack = "writes do not continue after a restart";
-        self.demand(lack, &mut |_, _| bulk.has_written_since(back))
-            .await?;
+        self.demand(OUTAGE_TIME_MAX, lack, &mut |_, _| {
+            bulk.has_written_since(back)
+        })
+        .await?;
         let millis = back.saturating_duration_since(started).as_millis();
         is_silent.then(|| {
             format!(
@@ -126,10 +145,11 @@ impl Injector<'_> {
     /// Waits for a condition. If it does not come true, the run gives up with `lack`.
     async fn demand(
         &mut self,
+        time_max: Duration,
         lack: &str,
         holds: &mut dyn FnMut(&View, &[u16]) -> bool,
     ) -> Option<()> {
-        if !self.wait_until(holds).await && self.goes_on() {
+        if !self.wait_within(time_max, holds).await && self.goes_on() {
             self.give_up(lack.to_owned());
         }
         self.goes_on().then_some(())
