@@ -7,7 +7,7 @@
 //!
 //! Invariant: from feature version 9 on, the log has each subscription that was acknowledged, until
 //! it ends. A node that finds its counts removed closes its subscribers.
-//! Test: `a_subscription_counts_on_all_nodes_from_its_acknowledgement_to_its_end`.
+//! Transcript: `subscriber_counts`.
 //! Test: `a_node_whose_counts_were_removed_closes_its_subscribers_and_counts_new_ones`.
 
 use std::sync::{Arc, Mutex};

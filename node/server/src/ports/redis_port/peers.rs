@@ -49,7 +49,7 @@ pub(super) async fn call_node(context: &RedisContext, node: NodeId, body: &Reply
     call_since(context, REDIS_FEATURES, node, body).await.ok()
 }
 
-/// Like `call`, for an operation that peers know from the feature version `features` on.
+/// Like `call_node`, for an operation that peers know from the feature version `features` on.
 pub(super) async fn call_since(
     context: &RedisContext,
     features: u32,

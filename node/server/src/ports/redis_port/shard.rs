@@ -46,7 +46,7 @@ pub(super) async fn decided_owner(
     decided.await.unwrap_or(Owner::Paused)
 }
 
-/// Like `owner`, for a command that this shard may have refused.
+/// Like `decided_owner`, for a command that this shard may have refused.
 pub(super) async fn settled_owner(
     context: &RedisContext,
     target: Target,

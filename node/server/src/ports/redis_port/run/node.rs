@@ -146,53 +146,20 @@ impl NodeCommands {
         if let Err(error) = admit_node_command(parts, command, &arguments) {
             return encoded(std::future::ready(Err(error)), version);
         }
+        let connection = &mut parts.connection;
+        let call = |words| connection.node_call(command, words);
         let result = match node {
-            NodeCommand::Acl(acl) => {
-                return encoded(
-                    parts.connection.node_call(command, arguments).acl(acl),
-                    version,
-                );
-            }
-            NodeCommand::AllNodes(all) => {
-                return encoded(
-                    parts
-                        .connection
-                        .node_call(command, arguments)
-                        .all_nodes(all),
-                    version,
-                );
-            }
-            NodeCommand::Cluster(cluster) => {
-                return encoded(
-                    parts
-                        .connection
-                        .node_call(command, arguments)
-                        .cluster(cluster),
-                    version,
-                );
-            }
-            NodeCommand::Sentinel(sentinel) => {
-                let call = parts.connection.node_call(command, arguments);
-                return encoded(call.sentinel(sentinel), version);
-            }
+            NodeCommand::Acl(own) => return encoded(call(arguments).acl(own), version),
+            NodeCommand::AllNodes(own) => return encoded(call(arguments).all_nodes(own), version),
+            NodeCommand::Cluster(own) => return encoded(call(arguments).cluster(own), version),
+            NodeCommand::Sentinel(own) => return encoded(call(arguments).sentinel(own), version),
             NodeCommand::Server(ServerCommand::ReplicationOptions) => {
                 self.rdb.configure(&arguments[1..])
             }
-            NodeCommand::Server(server) => {
-                return encoded(
-                    parts
-                        .connection
-                        .node_call(command, arguments)
-                        .server(server),
-                    version,
-                );
-            }
+            NodeCommand::Server(own) => return encoded(call(arguments).server(own), version),
             NodeCommand::Range => {
-                let call = parts.connection.node_call(command, arguments);
-                return encoded(
-                    range(call, parts.connection.database, parts.connection.origin()),
-                    version,
-                );
+                let page = range(call(arguments), connection.database, connection.origin());
+                return encoded(page, version);
             }
             NodeCommand::Changes => unreachable!("it blocks, and no transaction queues it"),
             NodeCommand::Slow(slow) => {
@@ -202,13 +169,9 @@ impl NodeCommands {
                 return encoded(answer, version);
             }
             NodeCommand::Client(client) => {
-                parts
-                    .connection
-                    .client_command(&mut parts.replies, mark, client, &arguments[2..])
+                connection.client_command(&mut parts.replies, mark, client, &arguments[2..])
             }
-            NodeCommand::Connection(connection) => {
-                connection_command(parts, mark, connection, &arguments[1..])
-            }
+            NodeCommand::Connection(own) => connection_command(parts, mark, own, &arguments[1..]),
             NodeCommand::Subscribe(topic) => {
                 let names = &arguments[1..];
                 match parts.may_hold(names.iter().map(Subscribed::bytes_of).sum()) {
@@ -226,8 +189,7 @@ impl NodeCommands {
             }
             NodeCommand::Unsubscribe(topic) => {
                 let names = arguments.split_off(1);
-                let replies = parts
-                    .connection
+                let replies = connection
                     .recipient
                     .unsubscribe(command, topic, names, version);
                 // After these replies, a client in RESP2 would take a message for the reply to a command.
