@@ -107,3 +107,6 @@ pub const OWN_COMMANDS_FEATURES: u32 = 13;
 
 /// The feature version that adds epochs, and the option DELETED of XCLAIM.
 pub const EPOCH_FEATURES: u32 = 17;
+
+/// The feature version that keeps the guarantees of one group through the relay.
+pub const RELAY_FEATURES: u32 = 18;

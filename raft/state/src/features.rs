@@ -130,6 +130,9 @@ pub const SHARD_FEATURES: u32 = 16;
 /// The feature version that adds epochs.
 pub const EPOCH_FEATURES: u32 = kelp_redis::EPOCH_FEATURES;
 
+/// The feature version that keeps the guarantees of one group through the relay.
+pub const RELAY_FEATURES: u32 = kelp_redis::RELAY_FEATURES;
+
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {
     if features < SIZES_FEATURES {
