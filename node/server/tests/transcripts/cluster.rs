@@ -1,5 +1,6 @@
 //! Nodes and their clients, which advance together in ticks of virtual time.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -155,34 +156,42 @@ impl Cluster {
         String::from_utf8(value.into()).unwrap()
     }
 
-    /// Splits a cluster of one, up to the restart of node 2. Until then, its slots are suspended.
-    pub(crate) fn suspend_split(&mut self) {
+    /// Splits onto as many new nodes, up to their restart. Until then, their slots are suspended.
+    pub(crate) fn suspend_split(&mut self, options: &str) {
         self.demand(1, &AccessRequest::Shard(ShardRequest::Enable).encode());
-        let members = vec![(&member(2)).into()];
+        self.machines
+            .resize_with(2 * self.machines.len(), Machine::default);
+        let members = self.new_nodes().map(|number| (&member(number)).into());
         let split = SplitRequest::Split {
             shard: 0,
             at: None,
             numbers: None,
-            members,
+            members: members.collect(),
         };
         self.demand(1, &AccessRequest::Shards(split).encode());
-        self.machines.push(Machine::default());
-        self.start(2, "");
+        self.new_nodes()
+            .for_each(|number| self.start(number, options));
         let must_restart = |node: &Node| {
             node.ended()
                 .now_or_never()
                 .is_some_and(|end| end.is_restart)
         };
-        self.until("the copy", &mut |cluster| {
-            cluster.machine(2).inspect(must_restart).unwrap()
-        });
-        self.stop(2);
+        for number in self.new_nodes() {
+            self.until("the copy", &mut |cluster| {
+                cluster.machine(number).inspect(must_restart).unwrap()
+            });
+        }
+        self.new_nodes().for_each(|number| self.stop(number));
     }
 
-    pub(crate) fn commit_split(&mut self) {
-        self.start(2, "");
-        self.ready(2);
-        for number in [1, 2] {
+    /// The first of the new nodes then leads shard 1.
+    pub(crate) fn commit_split(&mut self, options: &str) {
+        let (first, last) = self.new_nodes().into_inner();
+        (first..=last)
+            .rev()
+            .for_each(|number| self.start(number, options));
+        self.ready(first);
+        for number in 1..=last {
             self.until("the new map", &mut |cluster| {
                 cluster.wait(Duration::from_millis(100));
                 let map =
@@ -191,6 +200,12 @@ impl Cluster {
                 map["shards"][1].is_object()
             });
         }
+    }
+
+    /// The nodes of shard 1.
+    fn new_nodes(&self) -> RangeInclusive<u8> {
+        let count = u8::try_from(self.machines.len()).unwrap();
+        count / 2 + 1..=count
     }
 
     fn until(&mut self, goal: &str, holds: &mut dyn FnMut(&mut Self) -> bool) {

@@ -103,12 +103,12 @@ impl Player {
             }
             ["wait", time] => self.cluster().wait(parse_duration(time).unwrap()),
             ["heal"] => self.cluster().local.network.heal(),
-            ["split"] => {
-                self.cluster().suspend_split();
-                self.cluster().commit_split();
+            ["split", "suspend"] => self.cluster().suspend_split(""),
+            ["split", "commit"] => self.cluster().commit_split(""),
+            ["split", ref options @ ..] => {
+                self.cluster().suspend_split(&options.join(" "));
+                self.cluster().commit_split(&options.join(" "));
             }
-            ["split", "suspend"] => self.cluster().suspend_split(),
-            ["split", "commit"] => self.cluster().commit_split(),
             _ => return None,
         }
         Some(())
@@ -131,6 +131,12 @@ impl Player {
                 ("start", options) => cluster.start(node, &options.join(" ")),
                 ("lead", []) => cluster.ready(node),
                 ("cut", []) => cluster.local.network.cut(address(node, 0).ip()),
+                ("cut", [others]) => {
+                    for other in others.split(',').map(number) {
+                        let hosts = [node, other].map(|end| address(end, 0).ip());
+                        cluster.local.network.cut_between(hosts);
+                    }
+                }
                 ("admin", [json]) => drop(cluster.demand(node, json)),
                 _ => return None,
             }

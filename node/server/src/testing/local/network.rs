@@ -35,6 +35,7 @@ struct Shared {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<(BoxStream, SocketAddr)>>,
     datagram_ports: BTreeMap<SocketAddr, mpsc::Sender<(Vec<u8>, SocketAddr)>>,
     cut_hosts: Vec<IpAddr>,
+    cut_pairs: Vec<[IpAddr; 2]>,
     cut_readers: Vec<Waker>,
 }
 
@@ -53,9 +54,17 @@ impl LocalNetwork {
         lock(&self.shared).cut_hosts.push(host);
     }
 
+    /// Like `cut`, but only between these two.
+    pub fn cut_between(&self, [one, other]: [IpAddr; 2]) {
+        lock(&self.shared)
+            .cut_pairs
+            .extend([[one, other], [other, one]]);
+    }
+
     pub fn heal(&self) {
         let mut shared = lock(&self.shared);
         shared.cut_hosts.clear();
+        shared.cut_pairs.clear();
         shared.cut_readers.drain(..).for_each(Waker::wake);
     }
 
@@ -101,7 +110,8 @@ impl LocalNetwork {
         let (ends, shared) = ([self.host, other], lock(&self.shared));
         self.host != other
             && !ends.contains(&CLIENT_HOST)
-            && ends.iter().any(|end| shared.cut_hosts.contains(end))
+            && (ends.iter().any(|end| shared.cut_hosts.contains(end))
+                || shared.cut_pairs.contains(&ends))
     }
 
     fn bind<T>(&self, address: SocketAddr) -> (mpsc::Sender<(T, SocketAddr)>, Port<T>) {
