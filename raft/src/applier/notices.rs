@@ -45,7 +45,9 @@ impl Notices {
         if let Some(listener) = self.listener {
             for done in &self.done {
                 listener.applied(&done.applied.changes, &done.effects.events);
-                if done.responder.is_some() && !done.effects.events.is_empty() {
+                if let Some(count) = done.effects.published {
+                    listener.counted(count, &done.effects.events, done.responder.is_some());
+                } else if done.responder.is_some() && !done.effects.events.is_empty() {
                     listener.proposed(&done.effects.events);
                 }
             }

@@ -1,5 +1,6 @@
 //! Notifications about applied entries.
 
+use kelp_state::shard::PublishCount;
 use kelp_state::{BatchNumber, Change, StateView, SubBatchOutcome};
 
 use kelp_storage::{Boot, LogIndex};
@@ -45,6 +46,14 @@ pub trait ChangeListener: Send + Sync {
 
     /// Follows `applied` on the one node that has proposed the entry, if that has events.
     fn proposed(&self, _events: &[kelp_redis::Event]) {}
+
+    /// Takes the place of `proposed`, on each node, for an entry that has raised the count.
+    #[doc(hidden)]
+    fn counted(&self, _count: PublishCount, events: &[kelp_redis::Event], is_proposed: bool) {
+        if is_proposed {
+            self.proposed(events);
+        }
+    }
 
     /// A snapshot was installed, so changes and events were skipped.
     fn skipped(&self);

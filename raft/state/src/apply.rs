@@ -309,6 +309,7 @@ impl EntryApplier {
                     last_revision: Revision::new(execution.next_revision.get().saturating_sub(1)),
                 });
             }
+            execution.count_messages(self.revision_base)?;
             *effects = execution.redis.effects;
             self.redis_settings = execution.redis.settings;
             self.removals_since = execution.redis.removals_since;

@@ -2,7 +2,7 @@
 
 use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
 use crate::lineage::Position;
-use crate::shard::{Codec, ShardCommand, ShardState, SlotRule};
+use crate::shard::{Codec, PublishCount, ShardCommand, ShardState, SlotRule};
 use crate::state::{EpochRow, StateKey, decode_directory, decode_machine, decode_revision_base};
 
 /// Decodes the records of the state that only this crate reads.
@@ -17,6 +17,9 @@ pub fn state_records(bytes: &[u8]) {
     }
     if let Ok(rule) = SlotRule::decode(bytes) {
         assert_eq!(rule.encode(), bytes);
+    }
+    if let Ok(count) = PublishCount::decode(bytes) {
+        assert_eq!(count.encode(), bytes);
     }
     if let Ok(state) = ShardState::decode(bytes) {
         let served = state.served();

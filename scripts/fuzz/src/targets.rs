@@ -89,7 +89,7 @@ targets! {
     ],
     raft_outcome: [Files("raft/state/testdata/v1/entry_outcome.bin")],
     raft_state: [Files("raft/state/testdata/v1/state_*.bin")],
-    redis_peer: [Files("node/testdata/v1/redis_requests.bin"), Files("node/testdata/v1/redis_requests_14.bin")],
+    redis_peer: [Files("node/testdata/v1/redis_requests.bin"), Files("node/testdata/v1/redis_requests_*.bin")],
     redis_rdb: [Files("raft/redis/testdata/rdb/*.rdb")],
     redis_reply: [Frames("reply*")],
     redis_request: [Lines("raft/redis/testdata/examples*.txt")],

@@ -43,6 +43,7 @@ mod run;
 mod samples;
 mod session;
 mod shard;
+mod shard_health;
 mod slow_commands;
 mod socket;
 mod state;
@@ -258,6 +259,11 @@ pub(crate) async fn run(
         &context,
     ))));
     services.spawn(task::boxed(shard::follow_slots(Arc::clone(&context))));
+    services.spawn(task::boxed(shard_health::follow(Arc::clone(&context))));
+    services.spawn(task::boxed(publish::count::announce_counts(Arc::clone(
+        &context,
+    ))));
+    services.spawn(task::boxed(publish::expire_gaps(Arc::clone(&context))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
     let announced = |kind: ServerKind| {
@@ -286,6 +292,7 @@ pub(crate) async fn run(
     if let Some(logged) = context.subscriptions_logged() {
         let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     }
+    publish::finish(&context).await;
 }
 
 /// Serves the commands that other nodes relay.

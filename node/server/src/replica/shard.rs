@@ -20,8 +20,8 @@ mod upkeep;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use kelp_raft::shard::{FIRST_SHARD, Members};
-use kelp_raft::{NodeId, PeerBus, Raft, Role};
+use kelp_raft::shard::Members;
+use kelp_raft::{GroupId, NodeId, PeerBus, Raft, Role};
 use kelp_storage::Seams;
 
 use super::proposer::Proposer;
@@ -91,20 +91,17 @@ pub(crate) fn all_nodes(raft: &Raft) -> Members {
     nodes
 }
 
-/// The members of shard 0, without the new nodes of a split.
-pub(crate) fn first_shard_nodes(raft: &Raft) -> Vec<NodeId> {
+/// The members of a shard, without the new nodes of a split.
+pub(crate) fn shard_nodes(raft: &Raft, shard: GroupId) -> Vec<NodeId> {
     let members = raft.status().members.into_keys();
     match raft.shard_state() {
         None => members.collect(),
-        Some(state) if state.own == FIRST_SHARD => {
+        Some(state) if state.own == shard => {
             members.filter(|node| !state.is_new_node(*node)).collect()
         }
         Some(state) => {
-            let first = state
-                .map
-                .nodes()
-                .filter(|(shard, ..)| *shard == FIRST_SHARD);
-            first.map(|(_, node, _)| node).collect()
+            let nodes = state.map.nodes().filter(|(own, ..)| *own == shard);
+            nodes.map(|(_, node, _)| node).collect()
         }
     }
 }

@@ -58,10 +58,12 @@ pub enum MetaKey {
     Shard = 12,
     /// The group's shard, and its copy of the map.
     ShardState = 13,
+    /// How many entries of a shard have published messages.
+    Published = 15,
 }
 
 impl MetaKey {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Applied,
         Self::Chain,
         Self::Membership,
@@ -73,6 +75,7 @@ impl MetaKey {
         Self::HashPass,
         Self::Shard,
         Self::ShardState,
+        Self::Published,
     ];
 
     /// The encoded key.

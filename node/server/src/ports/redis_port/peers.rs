@@ -12,6 +12,8 @@ use kelp_raft::{
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
 
+use super::publish::BatchForm;
+use super::shard_health::own_report;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::base::task;
@@ -150,8 +152,12 @@ impl Registry {
                 self.sentinel.exchange(from, report, self.clock.monotonic())
             }
             [Reply::Simple(name), batch @ ..] if name == "publish" => {
-                lock(&self.received).deliver(self, from, batch)
+                lock(&self.received).deliver(self, from, BatchForm::Plain, batch)
             }
+            [Reply::Simple(name), batch @ ..] if name == "counted" => {
+                lock(&self.received).deliver(self, from, BatchForm::Counted, batch)
+            }
+            [Reply::Simple(name)] if name == "shard" => Some(own_report(self)),
             [
                 Reply::Simple(name),
                 Reply::Integer(sender),

@@ -3,23 +3,31 @@
 //! One batch per node is in flight, and it is resent until it is acknowledged; the receiver skips
 //! numbers that it has seen. A publisher waits only for nodes whose last batch arrived. For the
 //! others a bounded backlog is kept. If that overflows, the receiver closes its subscribers.
+//!
+//! A stream ends with its sender. For the messages of log entries, `gaps` notices that loss too.
+
+pub(super) mod count;
+mod gaps;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{Boot, NodeId, Revision};
+use kelp_raft::shard::PublishCount;
+use kelp_raft::{Boot, BusError, NodeId, REDIS_FEATURES, RELAY_FEATURES, Revision};
 use kelp_redis::{Event, Reply};
 use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
-use super::peers::{call_node, other_members, other_nodes};
+use super::peers::{call_since, other_members, other_nodes};
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
+use count::{decode_count, encode_count};
+use gaps::{Gaps, HOLD_TIME_MAX};
 
 /// The backlog for an unreachable node: seconds of heavy traffic.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
@@ -32,10 +40,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// it would skip clients that subscribed just before it was published.
 const AGE_NANOS_PER_MILLI: u64 = 970_000;
 
+/// How long a stopping node sends the messages of its last entries: a commit and a few calls.
+const FINISH_TIME_MAX: Duration = Duration::from_millis(250);
+
 #[derive(Default)]
 pub(super) struct Publisher {
     streams: Mutex<Streams>,
     has_work: Notify,
+    has_sent: Notify,
 }
 
 #[derive(Default)]
@@ -51,12 +63,35 @@ struct Stream {
     first: u64,
     /// Messages below this number were dropped without an acknowledgement.
     dropped_below: u64,
-    queue: VecDeque<(Message, Option<oneshot::Sender<i64>>)>,
+    queue: VecDeque<Queued>,
+    /// The count of a new leader, until it is acknowledged.
+    count: Option<PublishCount>,
     bytes: usize,
     is_sending: bool,
     is_down: bool,
     /// Whether its node is in another shard, and so does not apply this one's log.
     is_foreign: bool,
+}
+
+struct Queued {
+    message: Message,
+    part: Option<EntryPart>,
+    receivers: Option<oneshot::Sender<i64>>,
+}
+
+/// The place of a message in a counted entry, which may need several batches.
+#[derive(Clone, Copy)]
+struct EntryPart {
+    count: PublishCount,
+    is_last: bool,
+}
+
+/// The operation that carries a batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BatchForm {
+    Plain,
+    /// For the nodes of other shards that know feature version 18.
+    Counted,
 }
 
 /// The streams to all nodes that there are now.
@@ -82,12 +117,19 @@ fn peer_streams(context: &RedisContext) -> MutexGuard<'_, Streams> {
 }
 
 /// Queues the messages of an entry, such as those of scripts. It does not block.
-pub(super) fn publish_to_other_shards(context: &RedisContext, events: &[Event]) {
+pub(super) fn publish_to_other_shards(
+    context: &RedisContext,
+    events: &[Event],
+    count: Option<PublishCount>,
+) {
     if context.replica().raft.slot_guard().served().is_none() {
         return;
     }
     let (mut streams, sent) = (peer_streams(context), context.port.clock.monotonic());
-    for event in events.iter().cloned() {
+    let last = events
+        .iter()
+        .rposition(|event| matches!(event, Event::Message { .. }));
+    for (at, event) in events.iter().cloned().enumerate() {
         let Event::Message {
             channel,
             payload,
@@ -102,12 +144,14 @@ pub(super) fn publish_to_other_shards(context: &RedisContext, events: &[Event]) 
             is_sharded,
             sent,
         };
+        let is_last = Some(at) == last;
+        let part = count.map(|count| EntryPart { count, is_last });
         for stream in streams.by_node.values_mut().filter(|own| own.is_foreign) {
             // No publisher waits for these, so a slow node gets the backlog of one that is down.
             if stream.bytes > BACKLOG_BYTES_MAX {
                 stream.fail();
             }
-            stream.push(message.clone());
+            stream.push(message.clone(), part);
         }
     }
     context.publisher.has_work.notify_one();
@@ -123,7 +167,7 @@ pub(super) fn publish_message(
     let local = lock(&context.registry().subscriptions).deliver(message);
     let counts: Vec<_> = streams
         .values_mut()
-        .filter_map(|stream| stream.push(message.clone()))
+        .filter_map(|stream| stream.push(message.clone(), None))
         .collect();
     if !streams.is_empty() {
         context.publisher.has_work.notify_one();
@@ -147,56 +191,128 @@ pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
             () = context.publisher.has_work.notified() => {}
         }
         for (node, stream) in lock(&context.publisher.streams).by_node.iter_mut() {
-            if !stream.is_sending && (stream.is_down || !stream.queue.is_empty()) {
+            if !stream.is_sending
+                && (stream.is_down || !stream.queue.is_empty() || stream.count.is_some())
+            {
                 stream.is_sending = true;
-                let batch = stream.batch(context.registry().boot, context.port.clock.monotonic());
-                calls.spawn(send(Arc::clone(&context), *node, stream.first, batch));
+                let form = if stream.is_foreign {
+                    BatchForm::Counted
+                } else {
+                    BatchForm::Plain
+                };
+                calls.spawn(send(Arc::clone(&context), *node, form));
             }
         }
     }
 }
 
-async fn send(context: Arc<RedisContext>, node: NodeId, first: u64, batch: Reply) {
-    let update = |change: &dyn Fn(&mut Stream)| {
+/// Lets a leader that stops send the messages of its last entries, which no other node would.
+pub(super) async fn finish(context: &RedisContext) {
+    if lock(&context.registry().published).is_none_or(|count| count.entries == 0) {
+        return;
+    }
+    let is_busy = |stream: &Stream| !stream.is_down && !stream.queue.is_empty();
+    let sent = async {
+        let _applied_or_late = context.view().await;
+        while peer_streams(context).by_node.values().any(is_busy) {
+            context.publisher.has_sent.notified().await;
+        }
+    };
+    let _sent_or_left_as_a_gap = tokio::time::timeout(FINISH_TIME_MAX, sent).await;
+}
+
+/// Ends the waits for missing messages. Runs until the port closes.
+pub(super) async fn expire_gaps(context: Arc<RedisContext>) {
+    let registry = context.registry();
+    loop {
+        let next = lock(&registry.received).gaps.expire(registry);
+        if let Some(next) = next {
+            // No gap that opens meanwhile ends sooner.
+            let left = next.saturating_duration_since(registry.clock.monotonic());
+            tokio::time::sleep(left.min(HOLD_TIME_MAX)).await;
+        } else {
+            registry.has_gap.notified().await;
+        }
+    }
+}
+
+async fn send(context: Arc<RedisContext>, node: NodeId, form: BatchForm) {
+    let update = |change: fn(&mut Stream)| {
         lock(&context.publisher.streams)
             .by_node
             .get_mut(&node)
-            .map(change)
+            .map(change);
+        context.publisher.has_sent.notify_one();
     };
-    if let Some(Reply::Array(counts)) = call_node(&context, node, &batch).await {
-        update(&|stream| stream.acknowledge(first, &counts));
-    } else {
-        update(&Stream::fail);
+    if send_batch(&context, node, form).await.is_none() {
+        update(Stream::fail);
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-    update(&|stream| stream.is_sending = false);
+    update(|stream| stream.is_sending = false);
+}
+
+/// `None` unless it was acknowledged.
+async fn send_batch(context: &RedisContext, node: NodeId, mut form: BatchForm) -> Option<()> {
+    let (streams, registry) = (&context.publisher.streams, context.registry());
+    loop {
+        let (first, count, batch) = lock(streams).by_node.get(&node).map(|stream| {
+            let batch = stream.batch(form, registry.boot, registry.clock.monotonic());
+            (stream.first, stream.count, batch)
+        })?;
+        let features = match form {
+            BatchForm::Plain => REDIS_FEATURES,
+            BatchForm::Counted => RELAY_FEATURES,
+        };
+        match call_since(context, features, node, &batch).await {
+            Ok(Reply::Array(receivers)) => {
+                let mut streams = lock(streams);
+                let stream = streams.by_node.get_mut(&node)?;
+                stream.acknowledge(first, &receivers);
+                stream.count.take_if(|own| Some(*own) == count);
+                return Some(());
+            }
+            Err(BusError::Outdated) if form == BatchForm::Counted => form = BatchForm::Plain,
+            _ => return None,
+        }
+    }
 }
 
 impl Stream {
-    fn push(&mut self, message: Message) -> Option<oneshot::Receiver<i64>> {
+    fn push(
+        &mut self,
+        message: Message,
+        part: Option<EntryPart>,
+    ) -> Option<oneshot::Receiver<i64>> {
         while self.is_down && self.bytes > BACKLOG_BYTES_MAX {
             self.pop();
             self.dropped_below = self.first;
         }
         let (sender, receiver) = (!self.is_down).then(oneshot::channel).unzip();
         self.bytes += bytes_of(&message);
-        self.queue.push_back((message, sender));
+        self.queue.push_back(Queued {
+            message,
+            part,
+            receivers: sender,
+        });
         receiver
     }
 
     fn pop(&mut self) -> Option<oneshot::Sender<i64>> {
-        let (message, sender) = self.queue.pop_front()?;
+        let queued = self.queue.pop_front()?;
         self.first += 1;
-        self.bytes -= bytes_of(&message);
-        sender
+        self.bytes -= bytes_of(&queued.message);
+        queued.receivers
     }
 
     /// An unreachable node gets an empty batch, until it answers one.
-    fn batch(&self, boot: Boot, now: Monotonic) -> Reply {
-        let mut items = vec![Reply::simple("publish")];
+    fn batch(&self, form: BatchForm, boot: Boot, now: Monotonic) -> Reply {
+        let mut items = match form {
+            BatchForm::Plain => vec![Reply::simple("publish")],
+            BatchForm::Counted => vec![Reply::simple("counted"), encode_count(self.count)],
+        };
         items.extend([boot.get(), self.first, self.dropped_below].map(Reply::count));
         let mut bytes = 0;
-        for (message, _) in &self.queue {
+        for Queued { message, part, .. } in &self.queue {
             if self.is_down || bytes >= BATCH_BYTES_TARGET {
                 break;
             }
@@ -207,6 +323,10 @@ impl Stream {
                 Reply::Bulk(message.channel.clone()),
                 Reply::Bulk(message.payload.clone()),
             ]);
+            if form == BatchForm::Counted {
+                items.push(encode_count(part.map(|part| part.count)));
+                items.push(Reply::Boolean(part.is_some_and(|part| part.is_last)));
+            }
         }
         Reply::Array(items)
     }
@@ -230,7 +350,9 @@ impl Stream {
             self.pop();
         }
         if !std::mem::replace(&mut self.is_down, true) {
-            self.queue.iter_mut().for_each(|(_, sender)| *sender = None);
+            self.queue
+                .iter_mut()
+                .for_each(|queued| queued.receivers = None);
         }
     }
 }
@@ -239,9 +361,12 @@ fn bytes_of(message: &Message) -> usize {
     MESSAGE_OVERHEAD_BYTES + message.channel.len() + message.payload.len()
 }
 
-/// The boot and the next message number of each sender.
 #[derive(Default)]
-pub(super) struct Received(SmallMap<NodeId, (i64, i64)>);
+pub(super) struct Received {
+    /// The boot and the next message number of each sender.
+    next: SmallMap<NodeId, (i64, i64)>,
+    pub(super) gaps: Gaps,
+}
 
 impl Received {
     /// Delivers a batch and returns the receivers of each message; `None` if it is malformed.
@@ -249,8 +374,13 @@ impl Received {
         &mut self,
         registry: &Registry,
         from: NodeId,
+        form: BatchForm,
         batch: &[Reply],
     ) -> Option<Reply> {
+        let (count, batch, message_items) = match form {
+            BatchForm::Plain => (None, batch, 4),
+            BatchForm::Counted => (decode_count(batch.first()?).ok()?, &batch[1..], 6),
+        };
         let [
             Reply::Integer(boot),
             Reply::Integer(first),
@@ -260,44 +390,65 @@ impl Received {
         else {
             return None;
         };
-        let next = self.0.get_or_default(from);
+        let next = self.next.get_or_default(from);
         if *dropped_below > 0 && *next < (*boot, *dropped_below) {
             *next = (*boot, *dropped_below);
             registry.close_subscribers("another node could not reach this one");
         }
         let (now, mut number) = (registry.clock.monotonic(), *first);
-        let counts = messages.chunks(4).map(|message| {
-            let [
-                Reply::Integer(age),
-                Reply::Boolean(is_sharded),
-                Reply::Bulk(channel),
-                Reply::Bulk(payload),
-            ] = message
-            else {
-                return None;
-            };
+        let mut receivers = Vec::new();
+        for items in messages.chunks(message_items) {
+            let (message, part) = decode_message(form, items, now)?;
             number = number.checked_add(1)?;
-            if (*boot, number) <= *next && !mutant!("deliver_resent_messages") {
-                return Some(Reply::Integer(0));
+            let mut receiver_count = 0;
+            if (*boot, number) > *next || mutant!("deliver_resent_messages") {
+                *next = (*boot, number);
+                match part {
+                    // No publisher waits for its receivers.
+                    Some(part) => self.gaps.take(registry, part, message),
+                    None => receiver_count = lock(&registry.subscriptions).deliver(&message),
+                }
             }
-            *next = (*boot, number);
-            let sent = Monotonic::from_nanos(
-                now.as_nanos()
-                    .saturating_sub(age.unsigned_abs().saturating_mul(AGE_NANOS_PER_MILLI)),
-            );
-            // Copies, so that a queued message does not retain its whole batch.
-            let [channel, payload] = [channel, payload].map(|part| Bytes::copy_from_slice(part));
-            Some(Reply::count(lock(&registry.subscriptions).deliver(
-                &Message {
-                    channel,
-                    payload,
-                    is_sharded: *is_sharded,
-                    sent,
-                },
-            )))
-        });
-        counts.collect::<Option<_>>().map(Reply::Array)
+            receivers.push(Reply::count(receiver_count));
+        }
+        if let Some(count) = count {
+            self.gaps.expect(registry, count, HOLD_TIME_MAX);
+        }
+        Some(Reply::Array(receivers))
     }
+}
+
+fn decode_message(
+    form: BatchForm,
+    items: &[Reply],
+    now: Monotonic,
+) -> Option<(Message, Option<EntryPart>)> {
+    let [
+        Reply::Integer(age),
+        Reply::Boolean(is_sharded),
+        Reply::Bulk(channel),
+        Reply::Bulk(payload),
+        rest @ ..,
+    ] = items
+    else {
+        return None;
+    };
+    let part = match (form, rest) {
+        (BatchForm::Plain, []) => None,
+        (BatchForm::Counted, &[ref count, Reply::Boolean(is_last)]) => decode_count(count)
+            .ok()?
+            .map(|count| EntryPart { count, is_last }),
+        _ => return None,
+    };
+    let age_nanos = age.unsigned_abs().saturating_mul(AGE_NANOS_PER_MILLI);
+    let message = Message {
+        // Copies, so that a queued message does not retain its whole batch.
+        channel: Bytes::copy_from_slice(channel),
+        payload: Bytes::copy_from_slice(payload),
+        is_sharded: *is_sharded,
+        sent: Monotonic::from_nanos(now.as_nanos().saturating_sub(age_nanos)),
+    };
+    Some((message, part))
 }
 
 #[cfg(test)]

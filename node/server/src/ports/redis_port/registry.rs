@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::shard::PublishCount;
 use kelp_raft::{Boot, Change, ChangeListener, NodeId};
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::Command;
@@ -12,7 +13,7 @@ use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route, Sent
 use kelp_redis::subscribers::Topic;
 use kelp_redis::{Event, Reply};
 use kelp_seams::{Clock, Monotonic};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::RedisContext;
 use super::blocking::WaitQueues;
@@ -22,6 +23,7 @@ use super::node::cluster::Topology;
 use super::node::sentinel::Sentinel;
 use super::publish::{Received, publish_to_other_shards};
 use super::samples::Samples;
+use super::shard_health::ShardHealth;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
@@ -47,6 +49,11 @@ pub(crate) struct Registry {
     pub(super) subscriptions: Mutex<Subscriptions>,
     pub(crate) subscriber_counts: Arc<SubscriberCounts>,
     pub(super) received: Mutex<Received>,
+    /// Notified when messages of another shard are missing.
+    pub(super) has_gap: Notify,
+    /// The applied count of this shard; `None` until it is read.
+    pub(super) published: Mutex<Option<PublishCount>>,
+    pub(super) shard_health: ShardHealth,
     pub(super) tracking: Mutex<TrackingTable>,
     pub(super) watches: Mutex<Watches>,
     pub(super) waiting: WaitQueues,
@@ -71,6 +78,9 @@ impl Registry {
             subscriptions: Mutex::default(),
             subscriber_counts: Arc::default(),
             received: Mutex::default(),
+            has_gap: Notify::new(),
+            published: Mutex::default(),
+            shard_health: ShardHealth::default(),
             tracking: Mutex::default(),
             watches: Mutex::default(),
             waiting: WaitQueues::default(),
@@ -219,11 +229,19 @@ impl ChangeListener for Registry {
 
     fn proposed(&self, events: &[Event]) {
         if let Some(port) = self.port.get().and_then(Weak::upgrade) {
-            publish_to_other_shards(&port, events);
+            publish_to_other_shards(&port, events, None);
+        }
+    }
+
+    fn counted(&self, count: PublishCount, events: &[Event], is_proposed: bool) {
+        *lock(&self.published) = Some(count);
+        if is_proposed && let Some(port) = self.port.get().and_then(Weak::upgrade) {
+            publish_to_other_shards(&port, events, Some(count));
         }
     }
 
     fn skipped(&self) {
+        *lock(&self.published) = None;
         lock(&self.watches).change_all();
         lock(&self.tracking).invalidate_all();
         self.waiting.wake_all();

@@ -57,6 +57,20 @@ impl Subscriptions {
         self.topics.each_ref().map(BTreeMap::len)
     }
 
+    /// Closes the clients with a subscription from `time` or before, and returns their number.
+    pub(super) fn close_older(&self, time: Monotonic) -> usize {
+        let mut count = 0;
+        for subscribers in self.topics.iter().flat_map(BTreeMap::values) {
+            for (client, since) in subscribers.values() {
+                if *since <= time && !client.is_killed() {
+                    client.kill();
+                    count += 1;
+                }
+            }
+        }
+        count
+    }
+
     /// Returns the number of receivers.
     pub(super) fn deliver(&mut self, message: &Message) -> usize {
         self.deliver_within(message, &mut { MATCH_STEPS_MAX })

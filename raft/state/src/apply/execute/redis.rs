@@ -27,7 +27,7 @@ use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
-use crate::shard::moved;
+use crate::shard::{PublishCount, moved};
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
 use buffers::Buffers;
 
@@ -76,6 +76,8 @@ pub struct RedisEffects {
     pub violations: Vec<(NodeId, Violation)>,
     /// The work that the requests were charged.
     pub work: u64,
+    /// The count with this entry, if it has messages that other shards must not miss.
+    pub published: Option<PublishCount>,
 }
 
 impl RedisEffects {

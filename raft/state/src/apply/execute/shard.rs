@@ -5,16 +5,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_redis::Row;
 use kelp_redis::shard::SharedTable;
+use kelp_redis::{Event, Row};
 use kelp_seams::mutant;
 
 use super::Execution;
 use crate::access::AccessTable;
+use crate::features::RELAY_FEATURES;
 use crate::model::{CommandReply, GroupId, NodeId, ReplyStatus, Revision};
 use crate::shard::{
-    Codec, FIRST_SHARD, MapChange, Members, RuleChange, ShardCommand, ShardState, Suspension,
-    is_foreign_row, members_of,
+    Codec, FIRST_SHARD, MapChange, Members, PublishCount, RuleChange, ShardCommand, ShardState,
+    Suspension, is_foreign_row, members_of,
 };
 use crate::state::{MembershipRecord, MetaKey, StateError, decode_newest_node};
 
@@ -102,6 +103,23 @@ impl Execution<'_> {
             state.tables[table as usize] = self.revision;
             self.store_shards(state);
         }
+    }
+
+    /// Counts the entry if it has published, and there are other shards. It charges no work.
+    pub(in crate::apply) fn count_messages(&mut self, base: Revision) -> Result<(), StateError> {
+        let is_message = |event: &Event| matches!(event, Event::Message { .. });
+        if let Some(state) = &self.shards
+            && self.slots.served.is_some()
+            && self.features >= RELAY_FEATURES
+            && self.redis.effects.events.iter().any(is_message)
+        {
+            let key = MetaKey::Published.to_bytes();
+            let mut count = PublishCount::read(self.read(&key)?, state.own, base)?;
+            count.entries = count.entries.saturating_add(1);
+            self.batch.put(key, count.encode());
+            self.redis.effects.published = Some(count);
+        }
+        Ok(())
     }
 
     fn change_map(

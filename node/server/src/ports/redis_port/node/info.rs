@@ -18,6 +18,7 @@ use super::saves::{backup_status, last_save};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::shard_health::Health;
 use counts::{counter_lines, keyspace_lines, known_estimate, rate_lines, wait_for_estimate};
 
 pub(crate) use counts::{InfoCounts, sample_rates};
@@ -270,14 +271,42 @@ fn replication(context: &RedisContext) -> Vec<String> {
 
 fn kelp(context: &RedisContext) -> Vec<String> {
     let status = context.replica().raft.status();
-    lines!(
+    let mut lines = lines!(
         node: status.node,
         leader: status.leader.map_or(0, NodeId::get),
         leads: u8::from(status.role == Role::Leader),
         term: status.term.get(),
         applied: status.applied.map_or(0, LogIndex::get),
         members: status.members.len(),
-    )
+    );
+    lines.extend(shards(context));
+    lines
+}
+
+/// There are no such lines before a split.
+fn shards(context: &RedisContext) -> Vec<String> {
+    let state = context.replica().raft.shard_state();
+    let Some(state) = state.filter(|state| state.map.shards.len() > 1) else {
+        return Vec::new();
+    };
+    let (mut each, mut down_count, mut full_count) = (Vec::new(), 0, 0);
+    for (number, shard) in &state.map.shards {
+        let health = Health::of(context, *number);
+        down_count += usize::from(health == Health::Down);
+        full_count += usize::from(health == Health::OutOfMemory);
+        let (status, first, last) = (health.name(), shard.slots.start, shard.slots.end - 1);
+        each.push(format!(
+            "shard{number}:status={status},slots={first}-{last}"
+        ));
+    }
+    let mut lines = lines!(
+        shard: state.own,
+        shards: each.len(),
+        shards_down: down_count,
+        shards_oom: full_count,
+    );
+    lines.extend(each);
+    lines
 }
 
 /// A size such as `1.50M`.

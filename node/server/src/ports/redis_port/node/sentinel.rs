@@ -5,7 +5,8 @@
 //! Nothing is sent before a client's first SENTINEL command to some node, unless a node has the
 //! Sentinel port. That port and the ordinary one both name an ordinary port as the master.
 //!
-//! With shards, all nodes name one of shard 0, which has the databases besides 0.
+//! With shards, all nodes name one of shard 0, which has the databases besides 0. While that is
+//! down, they name one of the lowest shard that is not.
 
 mod choice;
 pub(crate) mod commands;
@@ -17,7 +18,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join;
-use kelp_raft::{NodeId, OPERATION_FEATURES};
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, NodeId, OPERATION_FEATURES, RELAY_FEATURES};
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 use tokio::sync::{Notify, watch};
@@ -27,9 +29,9 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use crate::base::lock::lock;
 use crate::ports::redis_port::peers::call_since;
 use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
-use crate::ports::redis_port::{Endpoint, RedisContext};
+use crate::ports::redis_port::{Endpoint, RedisContext, shard_health};
 use crate::replica::leadership::LeaderLocation;
-use crate::replica::shard::first_shard_nodes;
+use crate::replica::shard::shard_nodes;
 use choice::{Health, Report, View};
 use commands::quorum;
 use events::Switch;
@@ -125,7 +127,8 @@ pub(crate) async fn run(
         };
         let is_stopping = *stop.borrow();
         if monitor.check(is_stopping) || is_round {
-            for node in first_shard_nodes(&context.replica().raft) {
+            let shard = lock(&sentinel.view).shard();
+            for node in shard_nodes(&context.replica().raft, shard) {
                 if node != context.node() && called.insert(node) {
                     calls.spawn(call(Arc::clone(&context), node));
                 }
@@ -135,14 +138,42 @@ pub(crate) async fn run(
     }
 }
 
+/// The shard of which a node is named, and the nodes of all others.
+fn lowest_live_shard(context: &RedisContext) -> (GroupId, Vec<NodeId>) {
+    let Some(state) = context.replica().raft.shard_state() else {
+        return (FIRST_SHARD, Vec::new());
+    };
+    // A node without a leader names none anyway.
+    let is_live = |shard: &GroupId| {
+        *shard == state.own
+            || shard_health::Health::of(context, *shard) != shard_health::Health::Down
+    };
+    let lowest = state
+        .map
+        .shards
+        .keys()
+        .copied()
+        .find(is_live)
+        .unwrap_or(FIRST_SHARD);
+    let others = state.map.nodes().filter(|(shard, ..)| *shard != lowest);
+    (lowest, others.map(|(_, node, _)| node).collect())
+}
+
 async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
     let view = &context.registry().sentinel.view;
-    let body = Reply::Array(vec![
-        Reply::simple("sentinel"),
-        lock(view).report().encode(),
-    ]);
+    let (report, shard) = {
+        let view = lock(view);
+        (view.report(), view.shard())
+    };
+    // An older node would keep the choice of another shard after shard 0 is back.
+    let features = if shard == FIRST_SHARD {
+        OPERATION_FEATURES
+    } else {
+        RELAY_FEATURES
+    };
+    let body = Reply::Array(vec![Reply::simple("sentinel"), report.encode()]);
     let asked = context.port.clock.monotonic();
-    let answer = call_since(&context, OPERATION_FEATURES, node, &body);
+    let answer = call_since(&context, features, node, &body);
     let (answer, port) = join(answer, ask_for_port(&context, node)).await;
     let now = context.port.clock.monotonic();
     if let Some(port) = port {
@@ -185,7 +216,8 @@ impl Monitor<'_> {
         let context = self.context;
         let (sentinel, now) = (&context.registry().sentinel, context.port.clock.monotonic());
         let members = context.replica().raft.status().members;
-        let candidates = first_shard_nodes(&context.replica().raft);
+        let (shard, outsiders) = lowest_live_shard(context);
+        let candidates = shard_nodes(&context.replica().raft, shard);
         let own = self
             .endpoint
             .clone()
@@ -203,6 +235,7 @@ impl Monitor<'_> {
             });
         let mut view = lock(&sentinel.view);
         let before = view.report();
+        view.choose_in(shard, outsiders);
         view.update(own, health, &candidates);
         view.decide(leader, now);
         let (after, named) = (view.report(), view.named(now));

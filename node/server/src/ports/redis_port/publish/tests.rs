@@ -1,6 +1,6 @@
 //! A stream of messages over a link that loses batches and acknowledgements.
 
-use kelp_raft::PeerReply;
+use kelp_raft::{GroupId, PeerReply};
 use kelp_redis::subscribers::Topic;
 use kelp_seams::ManualClock;
 use kelp_wire::RespVersion;
@@ -36,7 +36,7 @@ fn message(bytes: usize) -> Message {
 
 fn encoded(stream: &Stream) -> Bytes {
     stream
-        .batch(Boot::new(7), START)
+        .batch(BatchForm::Plain, Boot::new(7), START)
         .encode(RespVersion::V3)
         .freeze()
 }
@@ -53,12 +53,12 @@ fn exchange(stream: &mut Stream, registry: &Registry) {
 #[test]
 fn a_resent_message_is_delivered_once() {
     let ((registry, client), mut stream) = (subscribed(), Stream::default());
-    stream.push(message(1));
+    stream.push(message(1), None);
     crate::golden::check("redis_publish.bin", &encoded(&stream));
     registry.answer_peer(SENDER, encoded(&stream)).unwrap();
     stream.fail();
     assert!(
-        stream.push(message(2)).is_none(),
+        stream.push(message(2), None).is_none(),
         "the publisher does not wait"
     );
     exchange(&mut stream, &registry);
@@ -71,8 +71,8 @@ fn a_resent_message_is_delivered_once() {
 fn a_dropped_message_closes_the_subscribers() {
     let ((registry, client), mut stream) = (subscribed(), Stream::default());
     stream.fail();
-    stream.push(message(BACKLOG_BYTES_MAX));
-    stream.push(message(1));
+    stream.push(message(BACKLOG_BYTES_MAX), None);
+    stream.push(message(1), None);
     exchange(&mut stream, &registry);
     assert!(client.is_killed());
 }
@@ -82,10 +82,13 @@ fn an_event_of_sentinel_from_another_node_is_dropped() {
     let ((registry, client), mut stream) = (subscribed(), Stream::default());
     let channel = Bytes::from("+switch-master");
     lock(&registry.subscriptions).add(Topic::Channel, channel.clone(), &client, START);
-    stream.push(Message {
-        channel,
-        ..message(1)
-    });
+    stream.push(
+        Message {
+            channel,
+            ..message(1)
+        },
+        None,
+    );
     exchange(&mut stream, &registry);
     assert!(stream.queue.is_empty() && client.next_delivery().is_none());
 }
@@ -93,9 +96,49 @@ fn an_event_of_sentinel_from_another_node_is_dropped() {
 #[test]
 fn a_cut_batch_is_refused() {
     let ((registry, _), mut stream) = (subscribed(), Stream::default());
-    stream.push(message(1));
+    stream.push(message(1), None);
     let whole = encoded(&stream);
     for length in 0..whole.len() {
         assert!(registry.answer_peer(SENDER, whole.slice(..length)).is_err());
     }
+}
+
+/// The only message of an entry of shard 1.
+fn send_entry(stream: &mut Stream, registry: &Registry, [base, entries]: [u64; 2], bytes: usize) {
+    let (shard, base) = (GroupId::new(1), Revision::new(base));
+    let count = PublishCount {
+        shard,
+        base,
+        entries,
+    };
+    stream.push(
+        message(bytes),
+        Some(EntryPart {
+            count,
+            is_last: true,
+        }),
+    );
+    let batch = stream.batch(BatchForm::Counted, Boot::new(7), START);
+    registry
+        .answer_peer(SENDER, batch.encode(RespVersion::V3).freeze())
+        .unwrap();
+    stream.pop();
+}
+
+#[test]
+fn a_restored_shard_closes_the_subscribers() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    send_entry(&mut stream, &registry, [0, 1], 1);
+    assert!(client.next_delivery().is_some() && !client.is_killed());
+    send_entry(&mut stream, &registry, [9, 1], 1);
+    assert!(client.is_killed());
+}
+
+#[test]
+fn too_many_held_messages_close_the_subscribers_at_once() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    send_entry(&mut stream, &registry, [0, 2], 1);
+    assert!(client.next_delivery().is_none() && !client.is_killed());
+    send_entry(&mut stream, &registry, [0, 3], BACKLOG_BYTES_MAX);
+    assert!(client.is_killed());
 }

@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 
 use super::topology::{ask_new_members, ask_unknown_shards, slot_owners};
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::shard_health::Health;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
 
@@ -16,28 +17,39 @@ struct Shard {
     id: String,
     host: String,
     port: u16,
-    /// Its first and last slot.
-    slots: [usize; 2],
+    /// The first and last slot of each of its ranges.
+    slots: Vec<[usize; 2]>,
 }
 
 pub(super) async fn cluster_info(context: &RedisContext) -> Reply {
     ask_new_members(context).await;
     let (shards, is_down) = (node_shards(context), context.replica().leadership.is_lost());
+    let failed = failed_slot_count(context);
     Reply::text(format!(
         "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
-         cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
+         cluster_slots_ok:{}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:{failed}\r\n\
          cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
          cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
         if is_down { "fail" } else { "ok" },
+        SLOT_COUNT - failed,
         shards.last().map_or(0, |shard| shard.node.get()),
         context.node().get(),
         count = shards.len(),
     ))
 }
 
+/// The state stays `ok` beside them: with `fail`, clients would not use the other shards either.
+fn failed_slot_count(context: &RedisContext) -> usize {
+    context.replica().raft.shard_state().map_or(0, |state| {
+        let shards = state.map.shards.iter();
+        let down = shards.filter(|(number, _)| Health::of(context, **number) == Health::Down);
+        down.map(|(_, shard)| shard.slots.len()).sum()
+    })
+}
+
 pub(super) async fn cluster_slots(context: &RedisContext) -> Result<Reply> {
     let shards = live_shards(context).await?.into_iter();
-    Ok(Reply::Array(shards.map(Shard::into_range).collect()))
+    Ok(Reply::Array(shards.flat_map(Shard::into_ranges).collect()))
 }
 
 pub(super) async fn cluster_shards(context: &RedisContext) -> Result<Reply> {
@@ -105,22 +117,43 @@ fn node_shards(context: &RedisContext) -> Vec<Shard> {
             id: cluster_id_of(context, node),
             host,
             port,
-            slots: [slots.start, slots.end - 1],
+            slots: vec![[slots.start, slots.end - 1]],
         }
     });
-    shards.collect()
+    let mut shards: Vec<_> = shards.collect();
+    // Clients refuse a cluster in which a slot has no node. So this node stands in for a shard that
+    // has been down since its start. It answers with CLUSTERDOWN, and later with MOVED.
+    if let Some(state) = context.replica().raft.shard_state() {
+        let own = shards.iter().position(|shard| shard.node == context.node());
+        for slots in state.map.shards.values().map(|shard| &shard.slots) {
+            let range = [slots.start, slots.end - 1].map(usize::from);
+            if let Some(own) = own
+                && !shards.iter().any(|shard| {
+                    shard
+                        .slots
+                        .iter()
+                        .any(|[first, last]| (first..=last).contains(&&range[0]))
+                })
+            {
+                shards[own].slots.push(range);
+            }
+        }
+    }
+    shards
 }
 
 impl Shard {
-    fn into_range(self) -> Reply {
-        let [first, last] = self.slots.map(Reply::count);
+    fn into_ranges(self) -> impl Iterator<Item = Reply> {
         let node = vec![
             Reply::bulk(self.host),
             Reply::count(self.port),
             Reply::bulk(self.id),
             Reply::Map(Vec::new()),
         ];
-        Reply::Array(vec![first, last, Reply::Array(node)])
+        self.slots.into_iter().map(move |range| {
+            let [first, last] = range.map(Reply::count);
+            Reply::Array(vec![first, last, Reply::Array(node.clone())])
+        })
     }
 
     fn into_fields(self) -> Reply {
@@ -134,7 +167,10 @@ impl Shard {
             ("health", Reply::bulk("online")),
         ]);
         Reply::fields([
-            ("slots", Reply::Array(self.slots.map(Reply::count).into())),
+            (
+                "slots",
+                Reply::Array(self.slots.into_iter().flatten().map(Reply::count).collect()),
+            ),
             ("nodes", Reply::Array(vec![node])),
         ])
     }
@@ -145,9 +181,11 @@ impl Shard {
             id,
             host,
             port,
-            slots: [first, last],
+            slots,
         } = self;
+        let ranges = slots.iter().map(|[first, last]| format!("{first}-{last}"));
+        let ranges = ranges.collect::<Vec<_>>().join(" ");
         let (myself, epoch) = (if *node == own { "myself," } else { "" }, node.get());
-        format!("{id} {host}:{port}@0 {myself}master - 0 0 {epoch} connected {first}-{last}\n")
+        format!("{id} {host}:{port}@0 {myself}master - 0 0 {epoch} connected {ranges}\n")
     }
 }

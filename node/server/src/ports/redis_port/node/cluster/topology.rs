@@ -18,6 +18,7 @@ use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::redis_port::peers::{call_node, call_since, other_members, other_nodes};
+use crate::ports::redis_port::shard_health::Health;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 
 /// The pause between calls, so that slots move in about the time of an election.
@@ -117,8 +118,11 @@ pub(super) async fn ask_unknown_shards(context: &RedisContext) {
         .map(|(.., slots)| slots.start)
         .collect();
     let mut nodes = Vec::new();
-    for shard in state.map.shards.values() {
-        if !starts.contains(&shard.slots.start.into()) {
+    for (number, shard) in &state.map.shards {
+        // Frozen nodes would delay each command. `follow_peers` still asks them.
+        if !starts.contains(&shard.slots.start.into())
+            && Health::of(context, *number) != Health::Down
+        {
             nodes.extend(shard.members.keys().copied());
         }
     }

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, NodeId};
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 
@@ -61,6 +62,10 @@ pub(super) struct View {
     node: NodeId,
     own: Report,
     peers: SmallMap<NodeId, Peer>,
+    /// The shard of which a node is chosen.
+    shard: GroupId,
+    /// The nodes of the other shards.
+    outsiders: Vec<NodeId>,
     /// When this node first checked itself.
     started: Option<Monotonic>,
 }
@@ -71,12 +76,27 @@ impl View {
             node,
             own: Report::default(),
             peers: SmallMap::new(),
+            shard: FIRST_SHARD,
+            outsiders: Vec::new(),
             started: None,
         }
     }
 
     pub(super) fn report(&self) -> Report {
         self.own.clone()
+    }
+
+    pub(super) fn shard(&self) -> GroupId {
+        self.shard
+    }
+
+    /// Each shard has a choice of its own. Otherwise nodes that disagree on which shard is down
+    /// would outbid each other without end.
+    pub(super) fn choose_in(&mut self, shard: GroupId, outsiders: Vec<NodeId>) {
+        self.own
+            .choice
+            .take_if(|choice| outsiders.contains(&choice.node));
+        (self.shard, self.outsiders) = (shard, outsiders);
     }
 
     /// Takes this node's state, and the members of the cluster.
@@ -94,7 +114,10 @@ impl View {
     }
 
     /// Takes a peer's report. Returns whether it is news that this node must act on.
-    pub(super) fn hear(&mut self, node: NodeId, report: Report, now: Monotonic) -> bool {
+    pub(super) fn hear(&mut self, node: NodeId, mut report: Report, now: Monotonic) -> bool {
+        report
+            .choice
+            .take_if(|choice| self.outsiders.contains(&choice.node));
         // After a freeze, this node may hear of a choice before it hears from the chosen node.
         if let Some(choice) = report.choice.filter(|_| report.choice > self.own.choice)
             && self.endpoint_of(choice.node, Health::Ready, now).is_none()
