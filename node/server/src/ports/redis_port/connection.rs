@@ -113,7 +113,8 @@ impl Connection {
             database: self.database,
             transaction: &self.transaction,
             only_receives: self.only_receives(),
-            is_no_loop: self.recipient.tracking.is_no_loop(),
+            is_relayed: self.hops > 0,
+            tracking: &self.recipient.tracking,
             rights: self.login.gate.user().map(|user| &*user.rights),
             passed,
         }

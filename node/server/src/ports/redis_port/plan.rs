@@ -26,14 +26,14 @@ use super::arguments::Arguments;
 use super::listener::ServerKind;
 use super::order::Turn;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::shard::{Locality, OwnSlots, is_shared};
+use crate::ports::shard::{Locality, OwnSlots, begins_in_first_shard, is_shared};
 
 use facts::{Facts, Pause};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub(super) place: Place,
-    /// Always `Here` on the cluster-mode port, which does not relay.
+    /// The cluster-mode port relays only a KELP.ONCE without keys.
     pub(super) locality: Locality,
 }
 
@@ -186,6 +186,12 @@ fn locate(
     let key = (has_only_one_key(command) && !command.has(Flag::PubSub)).then(|| arguments.first());
     if key.is_none() {
         refusals::check_among_shards(command, arguments.words(), facts)?;
+        if command.is(Property::WrapsCommand)
+            && !(slots.served.has_databases || facts.is_relayed || facts.transaction.is_open())
+            && begins_in_first_shard([arguments.words()])
+        {
+            return Ok(Locality::Elsewhere(Target::FirstShard));
+        }
     }
     let checked = match (key, facts.is_cluster()) {
         (Some(key), false) => return Ok(Locality::of_key(slots, database, key)),

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::{Coverage, SharedTable, Target};
+use kelp_raft::shard::{Coverage, Served, SharedTable, Target};
 use kelp_raft::{Command, Operation};
 use kelp_redis::table::{self, Flag};
 use kelp_seams::Monotonic;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::RedisContext;
 use super::execute::Call;
 use super::node::cluster::describe::address_of;
 use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
+use super::tracking::check_broadcast;
+use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::{self, Owner};
@@ -172,8 +173,26 @@ pub(super) async fn follow_slots(context: Arc<RedisContext>) {
         if std::mem::replace(&mut known, served) != served {
             lock(&registry.tracking).invalidate_all();
             registry.waiting.wake_all();
+            if let Some(served) = served {
+                close_broadcasts(registry, served);
+            }
         }
         // The replica keeps the channel open.
         let _changed = states.changed().await;
+    }
+}
+
+/// Closes the clients whose BCAST would now be refused. Their caches would stay stale.
+fn close_broadcasts(registry: &Registry, served: Served) {
+    let cluster_port = registry.topology.own.get().map(|(address, _)| *address);
+    for client in lock(&registry.tracking).broadcasting() {
+        let database = client.details().database;
+        if Some(client.listener) != cluster_port && check_broadcast(served, database).is_err() {
+            tracing::warn!(
+                client = client.id,
+                "closing a Redis client that tracks prefixes with keys in another shard"
+            );
+            client.kill();
+        }
     }
 }

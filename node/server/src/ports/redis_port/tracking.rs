@@ -11,10 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use kelp_raft::shard::{SLOT_END, Served};
 use kelp_raft::{Change, Revision};
 
 use super::node::clients::{Client, Delivery};
 use crate::observe::MemoryMetrics;
+use crate::ports::failure::{Failure, Result};
 
 /// The memory of a tracked key besides its name.
 const KEY_OVERHEAD_BYTES: usize = 128;
@@ -109,6 +111,11 @@ impl TrackingTable {
         self.memory.tracking.store(self.bytes(), Ordering::Relaxed);
     }
 
+    /// The clients with BCAST.
+    pub(super) fn broadcasting(&self) -> impl Iterator<Item = &Arc<Client>> {
+        self.prefixes.keys().map(|id| &self.clients[id])
+    }
+
     /// Clients, keys, pairs of both, and prefixes.
     pub(super) fn counts(&self) -> [usize; 4] {
         [
@@ -177,6 +184,17 @@ impl TrackingTable {
             self.keys.insert(key, kept);
         }
     }
+}
+
+/// Refuses BCAST on the ordinary port unless this node applies all changes of the database.
+pub(super) fn check_broadcast(served: Served, database: u8) -> Result<()> {
+    if served.has_databases && (database != 0 || served.paused_end == SLOT_END) {
+        return Ok(());
+    }
+    Err(Failure::of(
+        "ERR with several shards, tracking with BCAST needs the cluster-mode port for database 0, \
+         and a node of shard 0 for the others",
+    ))
 }
 
 /// The one of `prefixes` that `key` starts with.

@@ -6,7 +6,7 @@ use kelp_raft::shard::{Coverage, Served, SharedTable, Target, check_served};
 use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{NodeCommand, Route};
 use kelp_redis::shard::Joined;
-use kelp_redis::table::Keys;
+use kelp_redis::table::{Flag, Keys};
 use kelp_wire::{Operations, Request};
 
 use super::operation_of_step;
@@ -153,6 +153,26 @@ pub(crate) fn hides_keys(request: &kelp_redis::Request) -> bool {
     let mut commands = request.commands.iter();
     commands
         .any(|words| Command::resolve(words).is_ok_and(|command| has_hidden_keys(command, words)))
+}
+
+/// Whether these commands name no key, and one is a KELP.ONCE. Any shard could then execute them and
+/// keep the reply, so the client's node sends them to shard 0. A script follows its first key from
+/// there, and is not sent back.
+pub(crate) fn begins_in_first_shard<'a>(commands: impl IntoIterator<Item = &'a [Bytes]>) -> bool {
+    let mut has_once = false;
+    for words in commands {
+        let Ok(command) = Command::resolve(words) else {
+            continue;
+        };
+        let (inner, words) = command.innermost(words);
+        // Any node serves a shard channel, and a shared table is changed in shard 0 anyway.
+        if !(inner.has(Flag::PubSub) || inner.keys_of(words).is_empty()) || is_shared(inner, words)
+        {
+            return false;
+        }
+        has_once |= command.is(Property::WrapsCommand);
+    }
+    has_once
 }
 
 fn has_hidden_keys(command: &'static Command, words: &[Bytes]) -> bool {

@@ -21,7 +21,7 @@ use crate::access::AccessGate;
 use crate::ports::connections::PortContext;
 use crate::ports::relay::{Broken, Exchange, Origin, Outbound, Service, SilenceLimit};
 use crate::ports::services::Services;
-use crate::ports::shard::{Locality, OwnSlots, Owner, hides_keys};
+use crate::ports::shard::{Locality, OwnSlots, Owner, begins_in_first_shard, hides_keys};
 
 pub(super) struct Relay {
     port: Arc<PortContext>,
@@ -108,7 +108,7 @@ impl Relay {
         lane: &SessionLane,
         gate: &AccessGate,
     ) -> Option<Destination> {
-        let destination = destination(&self.port.replica.raft, served, request);
+        let destination = destination(&self.port.replica.raft, served, request, self.hops);
         let may_start = match destination {
             Destination::Here => true,
             Destination::Kept | Destination::Spread => self.is_settled(lane),
@@ -320,7 +320,12 @@ impl ShardStream {
     }
 }
 
-fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> Destination {
+fn destination(
+    raft: &Raft,
+    served: Served,
+    request: &ExtendedRequest<'_>,
+    hops: u8,
+) -> Destination {
     let locality = match (request.plain(), request) {
         (
             Some(Request::Session {
@@ -345,7 +350,12 @@ fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> De
             ExtendedRequest::Redis {
                 database, commands, ..
             },
-        ) => locality_of_redis(OwnSlots::new(raft, served), *database, commands.to_vec()),
+        ) => locality_of_redis(
+            OwnSlots::new(raft, served),
+            *database,
+            commands.to_vec(),
+            hops,
+        ),
         (None, _) => Locality::Here,
     };
     let owner = |target: Target| Owner::of(raft, target, Coverage::Cluster);
@@ -359,7 +369,18 @@ fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> De
     }
 }
 
-fn locality_of_redis(slots: OwnSlots, database: u8, commands: Vec<Vec<Bytes>>) -> Locality {
+fn locality_of_redis(
+    slots: OwnSlots,
+    database: u8,
+    commands: Vec<Vec<Bytes>>,
+    hops: u8,
+) -> Locality {
+    if hops == 0
+        && !slots.served.has_databases
+        && begins_in_first_shard(commands.iter().map(Vec::as_slice))
+    {
+        return Locality::Elsewhere(Target::FirstShard);
+    }
     let request = kelp_redis::Request {
         commands,
         ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)

@@ -15,6 +15,7 @@ use crate::ports::redis_port::node::info::REDIS_VERSION;
 use crate::ports::redis_port::node::sentinel::NO_MASTER;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::ReplyMode;
+use crate::ports::redis_port::tracking::check_broadcast;
 
 /// Maximum length of a client name or library field. Redis has no limit; a listing needs one.
 const NAME_BYTES_MAX: usize = 1_024;
@@ -125,6 +126,13 @@ impl Connection {
     fn set_tracking(&mut self, arguments: &[Bytes], memory: &MemoryUse) -> Result<()> {
         let exists = |client| self.context.registry().clients.get(client).is_some();
         if let Some(options) = self.recipient.tracking.parse(arguments, exists)? {
+            let served = self.context.replica().raft.slot_guard().served();
+            if let Some(served) = served
+                && !options.prefixes().is_empty()
+                && !self.is_cluster()
+            {
+                check_broadcast(served, self.database)?;
+            }
             self.may_hold(options.bytes(), memory)?;
             self.recipient.start_tracking(options);
         } else {

@@ -41,7 +41,7 @@ pub(crate) struct Clients {
 pub(crate) struct Client {
     pub(crate) id: u64,
     address: SocketAddr,
-    listener: SocketAddr,
+    pub(crate) listener: SocketAddr,
     since: Monotonic,
     mailbox: Arc<Mailbox>,
     is_killed: AtomicBool,

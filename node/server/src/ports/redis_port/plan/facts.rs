@@ -6,7 +6,7 @@ use kelp_redis::acl::Rights;
 use super::Passed;
 use crate::ports::admission::Admission;
 use crate::ports::redis_port::listener::ServerKind;
-use crate::ports::redis_port::state::Transaction;
+use crate::ports::redis_port::state::{Tracking, Transaction};
 use crate::ports::shard::OwnSlots;
 
 pub(crate) struct Facts<'a> {
@@ -16,8 +16,9 @@ pub(crate) struct Facts<'a> {
     pub(crate) transaction: &'a Transaction,
     /// Whether the connection is a subscriber in RESP2.
     pub(crate) only_receives: bool,
-    /// Whether it tracks keys, except for its own writes.
-    pub(crate) is_no_loop: bool,
+    /// Whether another node has sent the command.
+    pub(crate) is_relayed: bool,
+    pub(crate) tracking: &'a Tracking,
     pub(crate) rights: Option<&'a Rights>,
     pub(crate) passed: Passed,
 }

@@ -35,7 +35,7 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
     match opcode {
         Opcode::Get => Place::View(Reading::Get),
         // Only a request reports one revision for all that it has changed.
-        _ if facts.is_no_loop && settings.is_some() => REQUEST,
+        _ if facts.tracking.is_no_loop() && settings.is_some() => REQUEST,
         // No such key exists, which is an error only for the opcode.
         Opcode::Delete | Opcode::Unlink
             if settings.is_some() && !arguments.sent.from(1).all(is_valid_key) =>

@@ -21,6 +21,7 @@ use crate::ports::redis_port::answer::needs_upgrade;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::listener::ServerKind;
 use crate::ports::redis_port::node::sentinel::event_refusal;
+use crate::ports::redis_port::tracking::check_broadcast;
 use crate::ports::shard::{SHARED_ALONE, check_redis, is_shared};
 
 /// EXEC checks the data commands of a transaction together.
@@ -51,6 +52,12 @@ pub(super) fn check_among_shards(
     }
     if facts.transaction.is_open() && is_shared(command, words) {
         return Err(Failure::new(format!("ERR {SHARED_ALONE}")));
+    }
+    if !facts.is_cluster()
+        && let Some((slots, database)) = facts.node.slots.zip(command.selected_database(words))
+        && (facts.tracking.is_broadcast() || facts.transaction.has_broadcast())
+    {
+        check_broadcast(slots.served, database)?;
     }
     Ok(())
 }

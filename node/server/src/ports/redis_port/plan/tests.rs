@@ -5,7 +5,7 @@ use kelp_redis::acl::Rights;
 
 use super::facts::NodeFacts;
 use super::*;
-use crate::ports::redis_port::state::Transaction;
+use crate::ports::redis_port::state::{Tracking, Transaction};
 use crate::replica::features::KNOWN_FEATURES;
 
 struct Case {
@@ -58,7 +58,8 @@ impl Case {
             database: 0,
             transaction: &self.transaction,
             only_receives: false,
-            is_no_loop: false,
+            is_relayed: false,
+            tracking: &Tracking::default(),
             rights: Some(&rights),
             passed: self.passed,
         };

@@ -141,6 +141,17 @@ fn exec(parts: &mut Parts, mut mark: Mark) {
 impl Exec {
     fn start(mut self, parts: &mut Parts) {
         let slots = parts.facts().slots;
+        let Request {
+            commands, watches, ..
+        } = &self.call.request;
+        if slots.is_some_and(|slots| !slots.served.has_databases)
+            && parts.connection.hops == 0
+            && watches.is_empty()
+            && shard::begins_in_first_shard(commands.iter().map(Vec::as_slice))
+        {
+            let target = Target::FirstShard;
+            return exec_elsewhere(parts, self.mark, &self.call, self.queue, target, None);
+        }
         let Some(slots) = slots.filter(|_| !parts.connection.is_cluster()) else {
             return self.run_here(parts);
         };

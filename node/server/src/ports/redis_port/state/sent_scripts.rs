@@ -35,6 +35,9 @@ impl SentScripts {
         words: &mut [Bytes],
         owner: Owner,
     ) -> bool {
+        // Only its execution shows the shard of a script without keys.
+        let is_keyless = words.get(2).is_some_and(|count| count == "0");
+        let owner_if_sure = (!is_keyless).then_some(owner);
         match command.name {
             "script|flush" => *self = Self::default(),
             "eval" | "eval_ro" if self.bytes + SCRIPT_BYTES + words[1].len() <= BYTES_MAX => {
@@ -42,14 +45,18 @@ impl SentScripts {
                     .entry(script_name(&words[1]).into())
                     .or_insert_with(|| {
                         self.bytes += SCRIPT_BYTES + words[1].len();
-                        (Bytes::copy_from_slice(&words[1]), vec![owner])
+                        (
+                            Bytes::copy_from_slice(&words[1]),
+                            Vec::from_iter(owner_if_sure),
+                        )
                     });
             }
             "evalsha" | "evalsha_ro" => {
                 let known = self.by_name.get_mut(&words[1].to_ascii_lowercase());
-                if let Some((source, shards)) = known.filter(|(_, shards)| !shards.contains(&owner))
+                if let Some((source, shards)) =
+                    known.filter(|(_, shards)| is_keyless || !shards.contains(&owner))
                 {
-                    shards.push(owner);
+                    shards.extend(owner_if_sure);
                     (words[0], words[1]) = (command.name.replace("sha", "").into(), source.clone());
                     return true;
                 }

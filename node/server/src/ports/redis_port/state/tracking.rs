@@ -122,6 +122,10 @@ impl Tracking {
         self.0.as_deref().is_some_and(Options::is_no_loop)
     }
 
+    pub(crate) fn is_broadcast(&self) -> bool {
+        self.0.as_ref().is_some_and(|options| options.is_broadcast)
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.0.as_deref().map_or(0, Options::bytes)
     }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_redis::arguments::is;
 use kelp_redis::command::Command;
-use kelp_redis::route::Route;
+use kelp_redis::route::{ClientCommand, NodeCommand, Route};
 use kelp_seams::mutant;
 
 use super::WatchedKeys;
@@ -37,7 +38,10 @@ struct Open {
     bytes: usize,
     /// The database of the last queued SELECT.
     selected: Option<u8>,
+    has_broadcast: bool,
     has_failed: bool,
+    /// The refusal that EXEC reports.
+    cause: Option<Box<Failure>>,
 }
 
 /// A command that has passed its checks and waits for EXEC.
@@ -76,6 +80,9 @@ impl Transaction {
             .take()
             .ok_or(Failure::of("ERR EXEC without MULTI"))?;
         let watched = self.watched.take();
+        if let Some(cause) = open.cause {
+            return Err(cause.discarding());
+        }
         if open.has_failed {
             return Err(Failure::of(
                 "EXECABORT Transaction discarded because of previous errors.",
@@ -97,6 +104,10 @@ impl Transaction {
             .command
             .selected_database(&queued.arguments)
             .or(open.selected);
+        open.has_broadcast |= matches!(
+            queued.command.route,
+            Route::Node(NodeCommand::Client(ClientCommand::Tracking))
+        ) && queued.arguments.iter().any(|word| is(word, "bcast"));
         open.queue.push(queued);
     }
 
@@ -104,6 +115,13 @@ impl Transaction {
     pub(crate) fn note_refusal(&mut self) {
         if let Some(open) = &mut self.open {
             open.has_failed = true;
+        }
+    }
+
+    /// Keeps the first refusal of a relayed transaction, whose client sees only the reply to EXEC.
+    pub(crate) fn note_cause(&mut self, cause: &Failure) {
+        if let Some(open) = &mut self.open {
+            open.cause.get_or_insert_with(|| Box::new(cause.clone()));
         }
     }
 
@@ -115,6 +133,11 @@ impl Transaction {
     /// The database of the next queued command, if a queued SELECT has chosen one.
     pub(crate) fn selected(&self) -> Option<u8> {
         self.open.as_ref()?.selected
+    }
+
+    /// Whether a CLIENT TRACKING with BCAST is queued.
+    pub(crate) fn has_broadcast(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.has_broadcast)
     }
 
     pub(crate) fn queued(&self) -> &[Queued] {

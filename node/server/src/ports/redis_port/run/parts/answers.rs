@@ -137,6 +137,9 @@ impl Parts {
     /// Refuses a command, and with it an open transaction.
     pub(crate) fn reject(&mut self, mark: Mark, mut error: Failure) {
         self.connection.transaction.note_refusal();
+        if self.connection.hops > 0 {
+            self.connection.transaction.note_cause(&error);
+        }
         if mark.command.is_some_and(Command::is_exec) {
             self.connection.transaction.clear();
             error = error.discarding();
