@@ -15,7 +15,7 @@ use crate::connection::Connection;
 use crate::machine::Machine;
 
 /// Each node runs this long in its turn, so a round trip between nodes takes as long.
-const TICK: Duration = Duration::from_millis(1);
+pub(crate) const TICK: Duration = Duration::from_millis(1);
 
 /// The tick while a transcript only lets time pass. Short ticks cost more than an idle node does.
 const LONG_TICK: Duration = Duration::from_millis(10);
@@ -208,7 +208,7 @@ impl Cluster {
         count / 2 + 1..=count
     }
 
-    fn until(&mut self, goal: &str, holds: &mut dyn FnMut(&mut Self) -> bool) {
+    pub(crate) fn until(&mut self, goal: &str, holds: &mut dyn FnMut(&mut Self) -> bool) {
         let end = self.now + WAIT_TIME_MAX;
         while !holds(self) {
             assert!(self.now < end, "waited in vain for {goal}");

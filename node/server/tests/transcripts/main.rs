@@ -10,6 +10,7 @@
 
 mod cluster;
 mod connection;
+mod differential;
 mod machine;
 mod notation;
 mod opcodes;
@@ -81,6 +82,10 @@ fn failure_of(path: &Path) -> Option<String> {
     (!has_passed).then(|| format!("=== {} ({}){report}", path.display(), output.status))
 }
 
+fn seed() -> u64 {
+    env::var("KELP_TRANSCRIPT_SEED").map_or(1, |seed| seed.parse().unwrap())
+}
+
 fn play(path: &Path) {
     let (current, maximum) = (Some(PROCESSOR_SECONDS_MAX), Some(PROCESSOR_SECONDS_MAX));
     setrlimit(Resource::Cpu, Rlimit { current, maximum }).unwrap();
@@ -90,7 +95,7 @@ fn play(path: &Path) {
         report(panic);
         transcript::note_panic();
     }));
-    let seed = env::var("KELP_TRANSCRIPT_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = seed();
     let text = fs::read_to_string(path).unwrap();
     kelp_sim_shims::take_over(seed);
     let mut player = player::Player::new(seed);
