@@ -30,7 +30,7 @@ use exact::{KeyScan, Tracked};
 use journal::{Journal, Position};
 
 pub use estimates::Estimate;
-pub use samples::DatabaseCounts;
+pub use samples::{DatabaseCounts, SlotCounts};
 pub use scope::KeyScope;
 
 /// The counts of one replica's state.

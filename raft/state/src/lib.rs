@@ -38,7 +38,9 @@ pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRan
 pub use changes::in_segments::WholeChanges;
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Waiter, Watched};
 #[doc(hidden)]
-pub use counts::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
+pub use counts::{
+    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, SlotCounts, StateCounts,
+};
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,

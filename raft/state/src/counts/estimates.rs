@@ -13,7 +13,7 @@ use kelp_storage::{IndexedBatch, ReadView};
 
 use super::deleted_ranges::DeletedRanges;
 use super::sample::ByHash;
-use super::samples::{DatabaseCounts, Samples, hash_of};
+use super::samples::{DatabaseCounts, Samples, SlotCounts, hash_of};
 use super::spans::Spans;
 use super::{StateCounts, lock};
 use crate::model::ReplicatedTime;
@@ -154,6 +154,11 @@ impl StateCounts {
     /// The keys of one database, as in [`StateCounts::estimate`].
     pub fn estimate_keys(&self, database: u8) -> u64 {
         lock(&self.estimates).samples.key_count(database)
+    }
+
+    /// The figures of [`StateCounts::estimate`] by slot. It reads only the samples.
+    pub fn estimate_slots(&self) -> SlotCounts {
+        lock(&self.estimates).samples.slots()
     }
 
     /// The keys of all databases, if the state was read. It starts no walk.

@@ -84,6 +84,14 @@ impl<T> Sample<T> {
         self.rows.values().map(|row| &row.value)
     }
 
+    /// The values, each with the size that it stands for.
+    pub(super) fn weighted(&self) -> impl Iterator<Item = (&T, u64)> {
+        self.rows.iter().map(|(hash, row)| {
+            let weight = weight(*hash, row.size, self.counted_shift);
+            (&row.value, u64::try_from(weight).unwrap_or(u64::MAX))
+        })
+    }
+
     /// Notes a written row, and returns its value if it is kept. `new` makes the value of a new row,
     /// with the memory that it holds. The caller must then check [`Sample::is_overfull`].
     pub(super) fn put(

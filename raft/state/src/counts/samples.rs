@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_redis::layout::{prefix_span, record_key};
+use kelp_redis::cluster::{SLOT_COUNT, slot_of};
+use kelp_redis::layout::{owner_of, prefix_span, record_key};
 use kelp_redis::{DATABASE_COUNT, Span};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -30,6 +31,19 @@ pub struct DatabaseCounts {
     pub is_exact: bool,
 }
 
+/// Database 0 by hash slot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlotCounts {
+    /// The keys of each slot, with those that have expired and are not removed yet.
+    pub keys: Vec<u64>,
+    /// The keys and values of each slot's rows.
+    pub bytes: Vec<u64>,
+    /// The same of all other databases.
+    pub other_bytes: u64,
+    /// Whether the samples have all rows.
+    pub is_exact: bool,
+}
+
 #[derive(Default)]
 pub(super) struct Samples {
     /// By number, up to the highest that was written. Those that Redis lacks share the last place,
@@ -40,11 +54,11 @@ pub(super) struct Samples {
     deleted: DeletedRanges,
 }
 
-/// Each kind has its own sample, so that a few are counted as well as many.
+/// Each kind has its own sample, so that a few are counted as well as many. A key has its slot.
 #[derive(Default)]
 struct Keys {
-    lasting: Sample<()>,
-    expiring: Sample<Deadline>,
+    lasting: Sample<u16>,
+    expiring: Sample<(Deadline, u16)>,
 }
 
 struct SizedRow {
@@ -79,7 +93,7 @@ impl Samples {
             (self.databases).resize_with(usize::from(database) + 1, Keys::default);
         }
         let keys = &mut self.databases[usize::from(database)];
-        keys.write(hash, value)
+        keys.write(hash, &key[2..], value)
     }
 
     /// Notes a range delete. Returns false if it covers a part of a database, whose keys are then
@@ -125,6 +139,35 @@ impl Samples {
             is_exact: keys.lasting.is_exact() && keys.expiring.is_exact(),
         });
         counts.filter(|counts| counts.keys > 0).collect()
+    }
+
+    pub(super) fn slots(&mut self) -> SlotCounts {
+        self.drop_deleted();
+        let mut counts = SlotCounts {
+            keys: vec![0; SLOT_COUNT],
+            bytes: vec![0; SLOT_COUNT],
+            other_bytes: 0,
+            is_exact: self.bytes.is_exact(),
+        };
+        for (row, bytes) in self.bytes.weighted() {
+            let sum = match (&*row.key, owner_of(&row.key)) {
+                ([RECORD, 0, key @ ..], _) => &mut counts.bytes[slot_of(key)],
+                (_, Some((0, key, _))) => &mut counts.bytes[slot_of(&key)],
+                ([RECORD, ..], _) | (_, Some(_)) => &mut counts.other_bytes,
+                // Every shard has the scripts.
+                _ => continue,
+            };
+            *sum = sum.saturating_add(bytes);
+        }
+        if let Some(Keys { lasting, expiring }) = self.databases.first() {
+            counts.is_exact &= lasting.is_exact() && expiring.is_exact();
+            let expiring = expiring.weighted().map(|((_, slot), count)| (slot, count));
+            for (slot, count) in lasting.weighted().chain(expiring) {
+                let sum = &mut counts.keys[usize::from(*slot)];
+                *sum = sum.saturating_add(count);
+            }
+        }
+        counts
     }
 
     pub(super) fn is_depleted(&self) -> bool {
@@ -188,11 +231,13 @@ impl Samples {
 }
 
 impl Keys {
-    fn write(&mut self, hash: u64, record: Option<&Bytes>) -> Option<(Deadline, u128)> {
+    fn write(&mut self, hash: u64, key: &[u8], record: Option<&Bytes>) -> Option<(Deadline, u128)> {
+        // Only a key that enters a sample pays for this.
+        let slot = || u16::try_from(slot_of(key)).expect("a slot has 14 bits");
         let deadline = record.and_then(|record| Record::deadline_in(record));
         if self.lasting.keeps(hash, 1) {
             if record.is_some() && deadline.is_none() {
-                add_key(&mut self.lasting, hash, ());
+                add_key(&mut self.lasting, hash, slot);
             } else {
                 self.lasting.remove(hash);
             }
@@ -202,9 +247,10 @@ impl Keys {
         }
         let replaced = self.expiring.remove(hash);
         if let Some(deadline) = deadline {
-            add_key(&mut self.expiring, hash, deadline);
+            let slot = replaced.map_or_else(slot, |((_, slot), _)| slot);
+            add_key(&mut self.expiring, hash, || (deadline, slot));
         }
-        replaced
+        replaced.map(|((deadline, _), count)| (deadline, count))
     }
 
     fn count(&self) -> u64 {
@@ -217,7 +263,7 @@ impl Keys {
 
     fn ttl_mean(&self, now: ReplicatedTime) -> Duration {
         let (mut sum, mut count) = (Duration::ZERO, 0);
-        for deadline in self.expiring.values().take(TTL_COUNT_MAX) {
+        for (deadline, _) in self.expiring.values().take(TTL_COUNT_MAX) {
             sum = sum.saturating_add(now.until(*deadline));
             count += 1;
         }
@@ -225,8 +271,8 @@ impl Keys {
     }
 }
 
-fn add_key<T>(sample: &mut Sample<T>, hash: u64, value: T) {
-    sample.put(hash, 1, || (value, 0));
+fn add_key<T>(sample: &mut Sample<T>, hash: u64, value: impl FnOnce() -> T) {
+    sample.put(hash, 1, || (value(), 0));
     if sample.is_overfull() {
         sample.shrink();
     }

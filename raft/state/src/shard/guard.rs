@@ -15,6 +15,8 @@ use crate::model::{Revision, StampMillis};
 pub struct SlotGuard {
     /// Whether either applies.
     is_active: AtomicBool,
+    /// The id of the check that runs, or 0.
+    check: AtomicU64,
     /// The fields of a [`Served`] in 16 bits each, with the top bit set; 0 while it serves all.
     served: AtomicU64,
     known: Mutex<Known>,
@@ -48,6 +50,12 @@ impl SlotGuard {
         let mut known = self.lock();
         known.begin(rule.check);
         (known.rule, known.is_checked) = (*rule, rule.is_checked_at(clock));
+        let check = if known.is_checked {
+            rule.check.get()
+        } else {
+            0
+        };
+        self.check.store(check, Ordering::Relaxed);
         self.is_active
             .store(rule.is_enforced || known.is_checked, Ordering::Release);
     }
@@ -82,6 +90,12 @@ impl SlotGuard {
     #[inline]
     pub fn is_active(&self) -> bool {
         self.is_active.load(Ordering::Acquire)
+    }
+
+    /// The id of the check that runs.
+    #[inline]
+    pub fn running_check(&self) -> Option<u64> {
+        Some(self.check.load(Ordering::Relaxed)).filter(|check| *check != 0)
     }
 
     /// Takes a violation by `client`. Returns its error if the request must be refused.
