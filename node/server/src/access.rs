@@ -44,7 +44,7 @@ use crate::replica::certificates::Certificates;
 
 pub(crate) use crate::observe::PortKind;
 pub use audit::AuditEntry;
-pub(crate) use audit::log_records;
+pub(crate) use audit::{audit_page_in_time, log_records};
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
 pub(crate) use gate::Verdict;

@@ -135,6 +135,7 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
         redis: RedisSettings::default(),
         backups: None,
         warnings: Vec::new(),
+        inherited: Vec::new(),
     }
 }
 
@@ -196,6 +197,7 @@ async fn serve(
         backups: backups::schedule(process.backups.as_ref(), &seams)?,
         frame_time_max: None,
         console: Some(console),
+        inherited: process.inherited.clone(),
     };
     let network = NodeNetwork::new(transport);
     let running = tokio::select! {

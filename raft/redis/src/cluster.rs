@@ -31,6 +31,8 @@ commands! {
         "Lists the live nodes as text.";
     "cluster|shards" 2 [] NoKey, Node(Cluster(ClusterCommand::Shards)), "7.0.0"
         "Lists the live nodes, each as a shard.";
+    "cluster|slot-stats" -4 [] NoKey: All Read, Node(Cluster(ClusterCommand::SlotStatistics)), "8.2.0"
+        "Returns the keys, bytes and requests of slots.";
     "cluster|slots" 2 [] NoKey, Node(Cluster(ClusterCommand::Slots)), "3.0.0"
         "Lists the ranges of slots with their nodes.";
     "readonly" 1 [Loading Fast] NoKey, Node(Cluster(ClusterCommand::NoEffect)), "3.0.0"

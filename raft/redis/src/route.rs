@@ -163,6 +163,8 @@ pub enum ClusterCommand {
     NoEffect,
     Shards,
     Slots,
+    /// SLOT-STATS. The other Redis ports have it too.
+    SlotStatistics,
 }
 
 /// The other commands that read or change the connection.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use kelp_raft::Revision;
 use kelp_raft::access::AuditRecord;
+use kelp_raft::{Raft, Revision};
+use kelp_seams::Executor;
 use serde::{Deserialize, Serialize};
 
 use super::{Access, AccessError};
@@ -58,36 +59,37 @@ impl From<AuditRecord> for AuditEntry {
     }
 }
 
-impl Access {
-    /// The number of the next audit record.
-    pub(crate) fn audit_end(&self) -> u64 {
-        *self.parts.replica.raft.audit_end().borrow()
-    }
+/// Like `audit_page`, for a client, which must not wait for a hung disk. It skips all but the newest
+/// `last_count` records.
+pub(crate) async fn audit_page_in_time(
+    raft: &Raft,
+    executor: &dyn Executor,
+    first: u64,
+    last_count: Option<u64>,
+) -> Result<Vec<AuditEntry>, AccessError> {
+    let newest = last_count.map_or(0, |count| raft.audit_end().borrow().saturating_sub(count));
+    let late = |_| AccessError::Unavailable("the records were not read in time".into());
+    let page = tokio::time::timeout(PAGE_TIME_MAX, audit_page(raft, executor, first.max(newest)));
+    page.await.map_err(late)?
+}
 
-    /// Like `audit_page`, for a client, which must not wait for a hung disk.
-    pub(crate) async fn audit_page_in_time(
-        &self,
-        first: u64,
-    ) -> Result<Vec<AuditEntry>, AccessError> {
-        let late = |_| AccessError::Unavailable("the records were not read in time".into());
-        let page = tokio::time::timeout(PAGE_TIME_MAX, self.audit_page(first));
-        page.await.map_err(late)?
-    }
-
-    /// A page of the records from the number `first` on, oldest first.
-    pub(crate) async fn audit_page(&self, first: u64) -> Result<Vec<AuditEntry>, AccessError> {
-        let view = self.parts.replica.raft.state().view();
-        let read = move || view.audit_records_with_revisions(first, PAGE_RECORDS_MAX);
-        let failed = |error: &dyn std::fmt::Display| AccessError::Unavailable(error.to_string());
-        let records = kelp_seams::blocking(&*self.parts.executor, read).await;
-        let records = records.map_err(|_| failed(&"the node stops"))?;
-        let records = records.map_err(|error| failed(&error))?;
-        let entries = records.into_iter().map(|(record, revision)| AuditEntry {
-            revision_before: revision.map(Revision::get),
-            ..record.into()
-        });
-        Ok(entries.collect())
-    }
+/// A page of the records from the number `first` on, oldest first.
+async fn audit_page(
+    raft: &Raft,
+    executor: &dyn Executor,
+    first: u64,
+) -> Result<Vec<AuditEntry>, AccessError> {
+    let view = raft.state().view();
+    let read = move || view.audit_records_with_revisions(first, PAGE_RECORDS_MAX);
+    let failed = |error: &dyn std::fmt::Display| AccessError::Unavailable(error.to_string());
+    let records = kelp_seams::blocking(executor, read).await;
+    let records = records.map_err(|_| failed(&"the node stops"))?;
+    let records = records.map_err(|error| failed(&error))?;
+    let entries = records.into_iter().map(|(record, revision)| AuditEntry {
+        revision_before: revision.map(Revision::get),
+        ..record.into()
+    });
+    Ok(entries.collect())
 }
 
 /// Logs the records that are applied from now on, until the node stops.
@@ -96,10 +98,11 @@ pub(crate) fn log_records(access: Arc<Access>) -> impl Future<Output = ()> {
     let mut next = *end.borrow();
     async move {
         while end.wait_for(|end| *end > next).await.is_ok() {
-            let page = match access.audit_page(next).await {
-                Ok(page) => page,
-                Err(error) => return tracing::error!(?error, "cannot read the audit records"),
-            };
+            let page =
+                match audit_page(&access.parts.replica.raft, &*access.parts.executor, next).await {
+                    Ok(page) => page,
+                    Err(error) => return tracing::error!(?error, "cannot read the audit records"),
+                };
             next = page.last().map_or(*end.borrow(), |last| last.number + 1);
             for entry in page {
                 let json = serde_json::to_string(&entry).expect("texts and numbers always encode");

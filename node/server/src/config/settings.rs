@@ -22,6 +22,7 @@ mod backups;
 mod certificates;
 mod features;
 mod http_names;
+mod inherited;
 mod redis_ports;
 mod relations;
 mod values;
@@ -129,6 +130,9 @@ pub struct StartSettings {
     pub backups: Option<BackupSettings>,
     /// What is accepted, but probably not meant as it is taken.
     pub warnings: Vec<String>,
+    /// The names and texts of the options that the new nodes of a split should have too.
+    #[doc(hidden)]
+    pub inherited: Vec<(String, String)>,
 }
 
 /// The lowest rate of a scrub: below it, a gigabyte would take more than four hours.
@@ -248,6 +252,7 @@ impl StartSettings {
             redis,
             backups,
             warnings: values.warnings(),
+            inherited: inherited::read(values),
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

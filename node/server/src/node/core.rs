@@ -136,7 +136,7 @@ impl Core {
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
         let packer = start_packer(&started, &proposer);
         let clock = Arc::clone(&seams.clock);
-        let shards = replica::shards(&started, &proposer, extras.backups.is_some());
+        let shards = replica::shards(&started, &proposer, extras);
         let members = addresses::start_member_service(&started, Arc::clone(&shards));
         let disk = DiskWatch::start(&started, reserve);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);

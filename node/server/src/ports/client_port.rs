@@ -12,6 +12,7 @@ mod in_process;
 mod needs;
 mod read;
 mod session;
+mod slot_use;
 mod watching;
 
 use std::io;

@@ -44,6 +44,7 @@ mod samples;
 mod session;
 mod shard;
 mod shard_health;
+mod slot_use;
 mod slow_commands;
 mod socket;
 mod state;
@@ -266,6 +267,9 @@ pub(crate) async fn run(
     services.spawn(task::boxed(publish::expire_gaps(Arc::clone(&context))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
+    services.spawn(task::boxed(slot_use::find_idle_caches(Arc::clone(
+        &context,
+    ))));
     let announced = |kind: ServerKind| {
         let mut ports = listeners.iter().filter(|port| port.mode.kind == kind);
         ports.find_map(|port| Some((port.mode.address, port.endpoint.clone()?)))

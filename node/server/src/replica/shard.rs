@@ -9,11 +9,13 @@
 //!
 //! Each step follows from the replicated state and can be repeated, so the next leader continues.
 
+mod affected;
 mod calls;
 mod copy;
 mod message;
 mod rejoin;
 mod report;
+mod requests;
 mod tables;
 mod upkeep;
 
@@ -26,18 +28,23 @@ use kelp_storage::Seams;
 
 use super::proposer::Proposer;
 
+pub(crate) use affected::Affected;
+pub use affected::AffectedClients;
 pub(crate) use calls::ShardError;
 pub(crate) use message::{SHARDS, decode_all, is_for_any_group};
 pub(crate) use report::{Host, ShardReport};
+pub(crate) use requests::{RequestSampler, SlotRequests};
 pub(crate) use tables::TableChange;
 
-/// It does nothing before the first split is planned.
+/// Its tasks do nothing before the first split is planned.
 pub(crate) struct Shards {
     pub(crate) raft: Raft,
     pub(crate) bus: Arc<dyn PeerBus>,
     proposer: Arc<Proposer>,
-    seams: Seams,
-    host: Host,
+    pub(crate) seams: Seams,
+    pub(crate) host: Host,
+    pub(crate) requests: SlotRequests,
+    pub(crate) affected: Affected,
     /// What the leader of a parent, or of a shard that rejoins, waits for.
     progress: Mutex<String>,
     contacts: Mutex<rejoin::Contacts>,
@@ -58,6 +65,8 @@ impl Shards {
             proposer,
             seams,
             host,
+            requests: SlotRequests::new(),
+            affected: Affected::default(),
             progress,
             contacts: Mutex::default(),
         })
@@ -73,6 +82,14 @@ impl Shards {
             self.clean_up(),
             self.send_tables()
         );
+    }
+
+    /// The shard that lists `node` as a member, or else this one.
+    pub(crate) fn group_of(&self, node: NodeId) -> GroupId {
+        let state = self.raft.shard_state();
+        let mut shards = state.iter().flat_map(|state| &state.map.shards);
+        let found = shards.find(|(_, shard)| shard.members.contains_key(&node));
+        found.map_or(self.raft.group(), |(number, _)| *number)
     }
 
     fn leads(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Each operation for each kind of user, by password and by certificate.
 
 use bytes::BytesMut;
-use kelp_server::ports::administration::{ShardRequest, SplitRequest};
+use kelp_server::ports::administration::{ShardQuery, ShardRequest, SplitRequest};
 use kelp_wire::{
     Condition, Expiry, Opcode, Operation, Operations, Scan, ScanBound, SessionAction, Transaction,
     Watch, WriteOptions,
@@ -148,6 +148,22 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
             (access(AccessRequest::Shard(ShardRequest::Disable)), "ox"),
             (access(AccessRequest::Shard(ShardRequest::Findings)), "x"),
             (access(AccessRequest::Shards(SplitRequest::Map)), "mox"),
+            (
+                access(AccessRequest::ShardQuery(ShardQuery::Slots { shard: None })),
+                "mox",
+            ),
+            (
+                access(AccessRequest::ShardQuery(ShardQuery::Options { shard: 0 })),
+                "ox",
+            ),
+            (
+                access(AccessRequest::ShardQuery(ShardQuery::Audit {
+                    shard: 0,
+                    first: 0,
+                    last_count: None,
+                })),
+                "x",
+            ),
         ],
     }
 }

@@ -62,7 +62,7 @@ fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, Mi
 }
 
 #[inline]
-fn database_of(request: &Request<'_>) -> Option<u8> {
+pub(super) fn database_of(request: &Request<'_>) -> Option<u8> {
     match *request {
         Request::Get { database, .. }
         | Request::Put { database, .. }

@@ -48,6 +48,7 @@ use crate::ports::services::Services;
 use crate::ports::services::administration::status_of;
 use crate::ports::shard;
 use crate::replica::proposer::outbox::WriteOutcome;
+use crate::replica::shard::RequestSampler;
 use crate::security::handshake_refusal::HandshakeRefusal;
 use deletions::DeletionAudit;
 use hello::Greeting;
@@ -110,6 +111,7 @@ pub(crate) struct Session {
     gate: AccessGate,
     /// Whether a read in flight may have been allowed by rights that are gone.
     has_user_changed: bool,
+    sampler: RequestSampler,
     /// Makes the watches check their rights again.
     user_changes: watch::Sender<()>,
     lane: SessionLane,
@@ -327,6 +329,7 @@ impl Session {
         Self {
             gate,
             has_user_changed: false,
+            sampler: RequestSampler::default(),
             user_changes: watch::Sender::default(),
             lane: Lane::new(&port),
             relay: Relay::new(&services, caller.address()),

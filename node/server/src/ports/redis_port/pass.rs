@@ -61,6 +61,11 @@ impl Pass {
             && self.arrived_bytes >= PIPELINE_BYTES_MIN
     }
 
+    /// Whether input had arrived behind the last parsed command.
+    pub(super) fn has_more_input(&self) -> bool {
+        self.arrived_bytes > 0
+    }
+
     pub(super) fn arrived(&self) -> Arrived {
         Arrived {
             bytes: self.arrived_bytes,

@@ -1,5 +1,5 @@
 //! What is noted of a command before it starts: its audit record, MONITOR, the use of its keys for
-//! eviction, and tracking. That happens once, however often the command is sent on.
+//! eviction and by slot, and tracking. That happens once, however often the command is sent on.
 //!
 //! An audit record names neither keys nor values. CONFIG SET and the changes of users write their own.
 
@@ -20,6 +20,7 @@ use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;
 use super::run::parts::Parts;
+use super::slot_use;
 use super::state::Queued;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::admission::{bulk_delete, deletes_much};
@@ -48,6 +49,12 @@ pub(super) fn record(parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, 
         && !matches!(plan.place, Place::Queued | Place::Shard(_) | Place::Spread)
     {
         connection.recipient.track(command, arguments.words());
+    }
+    if facts.checks_slots {
+        slot_use::check(parts, command, arguments);
+    }
+    if parts.replies.recorder.slot_use.sampler.is_due() {
+        slot_use::sample(parts, command, arguments);
     }
 }
 

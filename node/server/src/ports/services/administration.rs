@@ -15,13 +15,15 @@ use serde::Serialize;
 use super::Services;
 use super::members::Answer;
 use super::shards;
-use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit};
+use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit, audit_page_in_time};
 
 pub use super::shards::{
-    CHECK_TIME_MAX, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit, ShardLoad,
-    ShardNode, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
+    CHECK_TIME_MAX, DatabaseSize, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit,
+    ShardLoad, ShardNode, ShardQuery, ShardRequest, ShardSlots, ShardsReport, SlotRange,
+    SlotRuleReport, SlotSummary, SlotUsage, SplitRequest,
 };
 pub use crate::access::AuditEntry;
+pub use crate::replica::shard::AffectedClients;
 pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
 pub use request::{AccessRequest, AuthInfo, Changed, NodeStanding, Related, UserInfo};
 
@@ -40,6 +42,7 @@ impl AccessRequest {
             Self::Position | Self::Relate { .. } => Some(Action::Status),
             Self::Shard(request) => Some(request.action()),
             Self::Shards(request) => Some(request.action()),
+            Self::ShardQuery(query) => Some(query.action()),
         }
     }
 }
@@ -140,6 +143,7 @@ async fn execute(
         AccessRequest::FinishUpgrade => json(&nodes::finish_upgrade(access, actor).await?),
         AccessRequest::Shard(request) => json(&shards::execute(services, actor, request).await?),
         AccessRequest::Shards(request) => json(&shards::execute_split(port, actor, request).await?),
+        AccessRequest::ShardQuery(query) => shards::execute_query(services, actor, query).await?,
         AccessRequest::Standing { id } => {
             access.authorize(actor, &check).await?;
             json(&nodes::standing(access, id).await?)
@@ -154,8 +158,7 @@ async fn execute(
         }
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, &check).await?;
-            let newest = last_count.map_or(0, |count| access.audit_end().saturating_sub(count));
-            json(&access.audit_page_in_time(first.max(newest)).await?)
+            json(&audit_page_in_time(&port.replica.raft, &*port.executor, first, last_count).await?)
         }
     })
 }
@@ -178,6 +181,6 @@ fn users_page(table: &AccessTable, from: &str) -> Vec<UserInfo> {
     page.collect()
 }
 
-fn json(value: &impl Serialize) -> String {
+pub(super) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("texts and numbers always encode")
 }

@@ -111,7 +111,7 @@ impl MemberService {
         if node == self.raft.status().node {
             return self.own_report(|reports| reports.report(question.report));
         }
-        let message = message::encode_request(self.group, deadline, request);
+        let message = message::encode_request(self.shards.group_of(node), deadline, request);
         // Metrics are large, and nothing urgent may wait behind them.
         let reply = self.bus.call(node, PeerClass::Forward, message, deadline);
         match reply.await.map(message::decode_reply) {
@@ -127,14 +127,14 @@ impl MemberService {
         }
     }
 
-    /// Sends a request for a report to another member. The error says why there is no answer.
+    /// Sends a request for a report to a node of any shard. The error says why there is no answer.
     pub async fn ask_peer(
         &self,
         node: NodeId,
         request: Bytes,
         deadline: Duration,
     ) -> Result<Answer, String> {
-        let message = message::encode_request(self.group, deadline, &request);
+        let message = message::encode_request(self.shards.group_of(node), deadline, &request);
         let reply = self.bus.call(node, PeerClass::Forward, message, deadline);
         match reply.await {
             Ok(reply) => message::decode_reply(reply).map_err(|error| error.to_string()),
@@ -278,7 +278,7 @@ impl MemberService {
             self.own_report(|reports| reports.report(question.report))
         } else if let Some(question) = RecentRequest::decode(&request) {
             self.own_report(|reports| reports.recent(question))
-        } else if let Some(answer) = super::shards::answer_peer(&self.raft, &request) {
+        } else if let Some(answer) = super::shards::answer_peer(&self.shards, &request).await {
             answer
         } else {
             self.execute(&request, deadline).await

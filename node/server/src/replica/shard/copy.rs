@@ -80,7 +80,7 @@ impl Copying {
                 Err(Obstacle::Wait(format!("node {node} {lag}")))
             })?;
         }
-        self.check_plan_is_known(shards, state).await?;
+        self.check_members(shards, state, &reports).await?;
         let is_flushing = reports.iter().flatten().any(|report| report.is_flushing);
         match flushed_at {
             Some(since) if !is_flushing || since.elapsed() > FLUSH_TIME_MAX => return Ok(()),
@@ -92,11 +92,12 @@ impl Copying {
     }
 
     /// No member of the parent or of shard 0 may take the cluster for undivided, and every shard
-    /// must know the new nodes.
-    async fn check_plan_is_known(
+    /// must know the new nodes. These need each port of the parent's members.
+    async fn check_members(
         &self,
         shards: &Shards,
         state: &ShardState,
+        new: &[Option<ShardReport>],
     ) -> Result<(), Obstacle> {
         let has_plan = &|report: &ShardReport| report.map >= self.planned;
         let mut checks = Vec::new();
@@ -112,7 +113,15 @@ impl Copying {
                 }
                 for node in shard.members.keys() {
                     let report = shards.report_of(*number, *node).await.filter(has_plan);
-                    report.ok_or_else(|| waits(format!("node {node}")))?;
+                    let member = report.ok_or_else(|| waits(format!("node {node}")))?;
+                    if *number == state.own
+                        && let Some(lack) = new
+                            .iter()
+                            .flatten()
+                            .find_map(|new| new.lack_of_ports(&member))
+                    {
+                        return Err(Obstacle::Wait(format!("{lack}: restart it with that")));
+                    }
                 }
                 Ok(())
             });

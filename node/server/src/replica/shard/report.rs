@@ -27,6 +27,10 @@ pub(crate) struct Host {
     pub(crate) disk_free_min: u64,
     pub(crate) snapshot_rate: u64,
     pub(crate) takes_backups: bool,
+    /// The optional ports that are open, by the names of their options.
+    pub(crate) ports: Vec<String>,
+    /// The names and texts of the options that new nodes should have too.
+    pub(crate) inherited: Vec<(String, String)>,
 }
 
 /// The versions and slots are of one committed state.
@@ -64,6 +68,24 @@ pub(crate) struct ShardReport {
     pub(crate) progress: String,
     /// What it waits for after a recovery or a restore.
     pub(crate) rejoining: Option<String>,
+    /// Those of [`Host::ports`]. Release 0.3.0 does not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ports: Option<Vec<String>>,
+}
+
+impl ShardReport {
+    pub(crate) fn leads(&self) -> bool {
+        self.leader == Some(self.node)
+    }
+
+    /// Names the ports of `member` that this new node lacks, if there are any.
+    pub(super) fn lack_of_ports(&self, member: &Self) -> Option<String> {
+        let (own, mut lacking) = (self.ports.as_ref()?, member.ports.clone()?);
+        lacking.retain(|port| !own.contains(port));
+        let (node, member, names) = (self.node, member.node, lacking.join(" and "));
+        (!lacking.is_empty())
+            .then(|| format!("node {node} lacks the option {names}, which node {member} has"))
+    }
 }
 
 impl Shards {
@@ -123,6 +145,7 @@ impl Shards {
         let is_silent = |node| answering.as_ref().is_some_and(|all| !all.contains(node));
         ShardReport {
             rejoining: self.rejoin_progress(),
+            ports: Some(self.host.ports.clone()),
             node: status.node.get(),
             leader: status.leader.filter(|_| is_heard).map(NodeId::get),
             features: raft.features(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::{MapChange, ShardCommand, ShardState};
+use kelp_raft::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardState};
 use kelp_raft::{GroupId, LogIndex, MemberChange, NodeId, Role};
 use kelp_seams::mutant;
 use tokio::time::{Instant, sleep, timeout};
@@ -11,6 +11,7 @@ use super::calls::COMMAND_TIME_MAX;
 use super::copy::{Copying, Obstacle};
 use super::{ShardError, Shards};
 use crate::base::lock::lock;
+use crate::base::task;
 use crate::replica::maintenance;
 
 /// The pause between rounds, and after a failure.
@@ -114,12 +115,39 @@ impl Shards {
         if status.role != Role::Leader || status.committed <= Some(suspend) || !have_all {
             return;
         }
+        let nodes = status.members.keys().copied().filter(has_entry).collect();
+        match self.check_ports(child, nodes).await {
+            Ok(()) => {}
+            Err(Obstacle::Wait(_)) => return,
+            Err(Obstacle::Abort(cause)) => {
+                self.abort(child, cause).await;
+                return sleep(PERIOD).await;
+            }
+        }
         match self.change_map(MapChange::Commit { child }).await {
             Ok(_) => tracing::info!(%child, "split: committed"),
             // Shard 0 sends the map of a commit, and discovery finds an abort.
             Err(ShardError::Refused(_)) => sleep(FOLLOWER_DELAY).await,
             Err(_) => sleep(PERIOD).await,
         }
+    }
+
+    /// A new node can have restarted with other options since the parent checked it.
+    async fn check_ports(&self, child: GroupId, nodes: Vec<NodeId>) -> Result<(), Obstacle> {
+        let parent = self.state().map.parent_of(child).unwrap_or(FIRST_SHARD);
+        let member = match self.find(parent, &|_| true).await {
+            // A commit needs only shard 0.
+            None if parent != FIRST_SHARD => self.find(FIRST_SHARD, &|_| true).await,
+            found => found,
+        };
+        let member = member.ok_or_else(|| Obstacle::Wait("shard 0 does not answer".to_owned()))?;
+        let reports =
+            task::join_few(nodes.into_iter().map(|node| self.report_of(child, node))).await;
+        let lack = reports
+            .iter()
+            .flatten()
+            .find_map(|new| new.lack_of_ports(&member));
+        lack.map_or(Ok(()), |lack| Err(Obstacle::Abort(lack)))
     }
 
     async fn abort(&self, child: GroupId, cause: String) {

@@ -119,7 +119,11 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("all", "r r", "watch"),
     ("all", "0 2 x x", "eval evalsha fcall"),
     ("all", "0 2 r r", "eval_ro evalsha_ro fcall_ro"),
-    ("all", "*r", "cluster|countkeysinslot cluster|getkeysinslot"),
+    (
+        "all",
+        "*r",
+        "cluster|countkeysinslot cluster|getkeysinslot cluster|slot-stats",
+    ),
     ("all", "*w", "script|flush"),
     (
         "admins",

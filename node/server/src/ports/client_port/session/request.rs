@@ -22,9 +22,9 @@ use crate::access::Verdict;
 use crate::base::task;
 use crate::observe::RequestKind;
 use crate::observe::reports::ReportKind;
-use crate::ports::client_port::needs;
 use crate::ports::client_port::read::Read;
 use crate::ports::client_port::watching::WatchJob;
+use crate::ports::client_port::{needs, slot_use};
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
@@ -118,6 +118,13 @@ impl Session {
         }) {
             self.replies.refuse(mark, Status::BadRequest, &text);
             return Some(Flow::Continue);
+        }
+        if self.sampler.is_due() {
+            slot_use::sample(
+                &mut self.sampler,
+                &self.port.replica.shards.requests,
+                &request,
+            );
         }
         match (plain, request) {
             _ if destination != Destination::Here

@@ -40,7 +40,7 @@ pub(crate) struct Clients {
 
 pub(crate) struct Client {
     pub(crate) id: u64,
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     pub(crate) listener: SocketAddr,
     since: Monotonic,
     mailbox: Arc<Mailbox>,

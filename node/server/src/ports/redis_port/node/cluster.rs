@@ -4,6 +4,7 @@
 //! divide the listings that clients request from every node.
 
 pub(crate) mod describe;
+mod slot_statistics;
 pub(crate) mod topology;
 
 use std::ops::Range;
@@ -35,7 +36,7 @@ const LISTED_BYTES_MAX: usize = 64 << 20;
 
 impl NodeCall {
     pub(crate) async fn cluster(self, command: ClusterCommand) -> Result<Reply> {
-        if !self.is_cluster {
+        if !self.is_cluster && command != ClusterCommand::SlotStatistics {
             return Err(Failure::of(
                 "ERR This instance has cluster support disabled",
             ));
@@ -43,6 +44,7 @@ impl NodeCall {
         let (context, arguments) = (&self.context, &self.arguments);
         match command {
             ClusterCommand::NoEffect => Ok(Reply::ok()),
+            ClusterCommand::SlotStatistics => slot_statistics::reply(&self).await,
             ClusterCommand::KeySlot => Ok(Reply::count(slot_of(&arguments[2]))),
             ClusterCommand::MyId => Ok(Reply::bulk(cluster_id_of(context, context.node()))),
             ClusterCommand::CountKeysInSlot => match usize::try_from(integer(&arguments[2])?) {

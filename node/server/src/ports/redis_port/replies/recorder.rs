@@ -22,6 +22,7 @@ use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::clients::{Client, Delivery, SharedMessage};
 use crate::ports::redis_port::node::parameters::{Local, SLOW_MICROS};
+use crate::ports::redis_port::slot_use::SlotUse;
 use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry, Words};
 use crate::ports::redis_port::state::ReplyOrder;
 
@@ -33,6 +34,7 @@ pub(crate) struct Recorder {
     uncounted: Option<(Finished, u64)>,
     /// What this pass has done and the metrics do not have yet.
     pub(crate) activity: Activity,
+    pub(crate) slot_use: SlotUse,
     /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
     observed: BTreeMap<u64, Shortened>,
 }

@@ -72,6 +72,8 @@ pub enum AccessRequest {
         /// An encoded position.
         position: Vec<u8>,
     },
+    /// Asks the nodes of any shard.
+    ShardQuery(super::ShardQuery),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use kelp_raft::{NodeId, Raft, Revision};
-use kelp_wire::Status;
+use kelp_raft::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
+use super::question::Question;
 use crate::base::task;
 use crate::ports::connections::PortContext;
-use crate::ports::services::members::{Answer, MemberService};
-
-const QUESTION: &[u8] = br#"{"slot_rule":1}"#;
+use crate::ports::services::members::MemberService;
+use crate::replica::shard::{AffectedClients, Shards};
 
 /// The time in which a member that runs applies a committed change and answers.
 const MEMBER_TIME_MAX: Duration = Duration::from_secs(2);
@@ -46,6 +44,8 @@ pub struct NodeFindings {
     pub findings: Vec<ReportedFinding>,
     /// The number of those beyond the limits of that list.
     pub unlisted: u64,
+    /// The clients that a split would slow down. `None` from a node of release 0.3.0.
+    pub affected: Option<AffectedClients>,
 }
 
 /// Violations by one kind of request that differ only in the ids within their keys.
@@ -71,7 +71,7 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
     let mut report = SlotRuleReport {
         enabled: rule.is_enforced,
         check: rule.check.get(),
-        nodes: vec![own_findings(raft)],
+        nodes: vec![own_findings(&service.shards)],
         missing: Vec::new(),
     };
     // Without a change there is nothing to wait for, and members may be of an older release.
@@ -92,19 +92,12 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
     report
 }
 
-/// This node's answer; `None` if the request is another one.
-pub(crate) fn answer_peer(raft: &Raft, request: &[u8]) -> Option<Answer> {
-    (request == QUESTION).then(|| {
-        let json = serde_json::to_string(&own_findings(raft));
-        Answer::new(Status::Ok, json.expect("texts and numbers always encode"))
-    })
-}
-
 async fn ask(service: &MemberService, node: NodeId, changed: Revision) -> NodeFindings {
     loop {
-        let answer = service.ask_peer(node, Bytes::from_static(QUESTION), MEMBER_TIME_MAX);
-        if let Ok(answer) = answer.await
-            && let Ok(findings) = serde_json::from_str::<NodeFindings>(&answer.text)
+        if let Some(text) = Question::SlotRule(1)
+            .ask(service, node, MEMBER_TIME_MAX)
+            .await
+            && let Ok(findings) = serde_json::from_str::<NodeFindings>(&text)
             && findings.changed >= changed.get()
         {
             return findings;
@@ -113,7 +106,8 @@ async fn ask(service: &MemberService, node: NodeId, changed: Revision) -> NodeFi
     }
 }
 
-fn own_findings(raft: &Raft) -> NodeFindings {
+pub(super) fn own_findings(shards: &Shards) -> NodeFindings {
+    let raft = &shards.raft;
     let (rule, findings) = raft.slot_guard().report();
     let listed = findings.listed.into_iter().flat_map(|(request, patterns)| {
         patterns.into_iter().map(move |finding| ReportedFinding {
@@ -129,5 +123,6 @@ fn own_findings(raft: &Raft) -> NodeFindings {
         changed: rule.changed.get(),
         findings: listed.collect(),
         unlisted: findings.unlisted_count,
+        affected: Some(shards.affected.report(rule.check.get())),
     }
 }

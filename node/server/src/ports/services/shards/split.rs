@@ -106,6 +106,12 @@ impl PortContext {
         raft.slot_guard().served().map(|_| raft.group().get())
     }
 
+    /// The map as this node has it.
+    #[doc(hidden)]
+    pub fn shard_map(&self) -> ShardsReport {
+        map_of(&self.replica.shards)
+    }
+
     /// Asks all shards for what `kelp shard list` shows.
     #[doc(hidden)]
     pub fn list_shards(&self) -> BoxFuture<'_, ShardsReport> {
@@ -120,7 +126,11 @@ pub(crate) fn map_of(shards: &Shards) -> ShardsReport {
 }
 
 /// The checks that apply cannot make.
-async fn check_plan(shards: &Shards, parent: GroupId, new: &[Member]) -> Result<(), AccessError> {
+pub(super) async fn check_plan(
+    shards: &Shards,
+    parent: GroupId,
+    new: &[Member],
+) -> Result<(), AccessError> {
     let refused = |text: &str| Err(AccessError::Invalid(text.to_owned()));
     let map = &shards.state().map;
     if !shards.raft.slot_guard().report().0.is_enforced {
@@ -133,7 +143,7 @@ async fn check_plan(shards: &Shards, parent: GroupId, new: &[Member]) -> Result<
         ));
     }
     check_hosts(new).map_err(AccessError::Invalid)?;
-    let leader = shards.find(parent, &leads).await;
+    let leader = shards.find(parent, &ShardReport::leads).await;
     let leader = leader
         .ok_or_else(|| AccessError::Unavailable(format!("no leader of shard {parent} answers")))?;
     let (needed, given) = (leader.voter_count, new.len());
@@ -184,10 +194,6 @@ fn check_hosts(new: &[Member]) -> Result<(), String> {
     Ok(())
 }
 
-fn leads(report: &ShardReport) -> bool {
-    report.leader == Some(report.node)
-}
-
 fn listed(shards: &Shards, map: &ShardMap) -> ShardsReport {
     let all = map.shards.iter().map(|(number, shard)| ReportedShard {
         shard: number.get(),
@@ -232,7 +238,7 @@ async fn with_loads(shards: &Shards, map: &ShardMap) -> ShardsReport {
 
 async fn add_load(shards: &Shards, shard: &mut ReportedShard) -> Option<()> {
     let group = GroupId::new(shard.shard);
-    let first = match shards.find(group, &leads).await {
+    let first = match shards.find(group, &ShardReport::leads).await {
         Some(report) => report,
         None => shards.find(group, &|_| true).await?,
     };
@@ -242,7 +248,7 @@ async fn add_load(shards: &Shards, shard: &mut ReportedShard) -> Option<()> {
     let millis = u64::try_from(started.elapsed().as_millis()).ok()?;
     // A shard that has not learned of its commit has all of its cleanup before it.
     let is_behind = shard.split.is_none() && last.end < last.paused_end;
-    let spare = if leads(&last) {
+    let spare = if last.leads() {
         last.voter_count.saturating_sub(1) / 2
     } else {
         0
