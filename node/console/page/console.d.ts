@@ -21,6 +21,14 @@ export interface Shard {
 }
 export interface Shards { own: number; shards: Shard[]; consoles: Record<number, string | undefined> }
 
+export interface Usage { keys: number; bytes: number; requests: number }
+export interface SlotRange extends Usage { first_slot: number; last_slot: number }
+export interface SlotUsage extends Usage { slot: number }
+export interface SlotSummary {
+  shard: number; has_answered: boolean; other_bytes: number; halving_slot: number | null; notes: string[];
+  total: SlotRange; ranges: SlotRange[]; largest: SlotUsage[]; busiest: SlotUsage[];
+}
+
 type Child = Node | string | number | false | null | undefined;
 export type Content = Child | Child[];
 type Field = "database" | "prefix" | "separators" | "pattern" | "type" | "prompt-database" | "line";

@@ -11,6 +11,8 @@ const READ_TIMEOUT_MS = 8000;
 const CHANGE_TIMEOUT_MS = 60000;
 const TOAST_MS = 10000;
 const EVENTS_MAX = 256;
+// The overview is about this shard, or else about that of the node.
+const SHARD = location.search.match(/^\?(shard=\d+)$/)?.[1];
 const SERIES = "requests,reads,writes,read_p50_us,read_p99_us,write_p50_us,write_p99_us,"
   + "errors_no_leader,errors_overloaded,errors_unavailable,errors_outcome_unknown,errors_other,"
   + "sync_p99_us,lag,cpu_ms,memory_mib,connections,keys";
@@ -318,7 +320,8 @@ async function poll() {
   const turn = ++polls;
   const start = performance.now();
   const after = cluster ? `&after=${cluster.next}` : "";
-  const answer = await api("GET", `cluster?series=${SERIES}${after}`).catch((error) => error);
+  const path = `cluster?series=${SERIES}${after}${SHARD ? `&${SHARD}` : ""}`;
+  const answer = await api("GET", path).catch((error) => error);
   if (turn !== polls) return;
   pollTimer = setTimeout(poll, start + POLL_MS - performance.now());
   isStale = answer instanceof Error;
@@ -334,7 +337,7 @@ async function poll() {
     showCluster();
     emit("cluster", answer);
     $("shards").hidden = answer.shard == null;
-    if (answer.shard != null) import("./shards.js").then(({ showShards }) => showShards());
+    if (answer.shard != null) import("./shards.js").then((module) => module.showShards(answer.shard));
     if (turn % POLLS_PER_SLOW_LOG === 1 || !$("slow").firstChild) showSlowRequests();
   }
   if (!isStale || freshDev) {
@@ -391,6 +394,9 @@ $("login-view").onsubmit = async (event) => {
 };
 $("logout").onclick = () => api("POST", "logout", {})
   .then(() => location.reload(), (error) => toast("bad", error.message));
+
+$("measure").onclick = () => import("./slots.js").then(({ showSlots }) => showSlots(),
+  () => toast("bad", "The slots could not be loaded. Reload the page."));
 
 $("cluster").onclick = async ({ target }) => {
   const path = target.dataset.post;

@@ -25,19 +25,21 @@ function row(shard, consoles) {
   const nodes = shard.nodes.flatMap(({ id, name }, place) =>
     [place > 0 && ", ", consoles[id] ? el("a", { href: consoles[id] }, name) : name]);
   const figures = load ? [load.can_lose, size(load.bytes), count(load.writes_per_second)] : ["–", "–", "–"];
+  const link = el("a", { href: `?shard=${shard.shard}`, "aria-label": `Shard ${shard.shard}` }, shard.shard);
   return [
-    shard.shard, el(`span.dot.${tone}`, state), `${shard.first_slot}–${shard.last_slot}`, nodes, ...figures,
+    link, el(`span.dot.${tone}`, state), `${shard.first_slot}–${shard.last_slot}`, nodes, ...figures,
   ];
 }
 
-export async function showShards() {
+/** @param {number} shown The shard that the overview is about. */
+export async function showShards(shown) {
   if (isAsking) return;
   isAsking = true;
   try {
-    const { own, shards, consoles } = /** @type {Shards} */ (await api("GET", "shards"));
+    const { shards, consoles } = /** @type {Shards} */ (await api("GET", "shards"));
     render($("shards"), el("h2", "Shards"),
       table("Shards", COLUMNS, shards.map((shard) => row(shard, consoles))),
-      el("p.dim.small", `The rest of this page is about shard ${own}. Open a node of another to see that.`));
+      el("p.dim.small", `Nodes, charts, events and disks are those of shard ${shown}. Select a number to see another.`));
   } catch (error) {
     render($("shards"), el("h2", "Shards"), el("p.empty", /** @type {ApiError} */ (error).message));
   }

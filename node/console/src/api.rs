@@ -17,6 +17,7 @@ pub(crate) mod slow;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
@@ -28,13 +29,14 @@ use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
 use kelp_server::access::{AccessGate, AccessRefusal, RightsCheck};
-use kelp_server::ports::administration::ShardsReport;
+use kelp_server::ports::administration::{ShardsReport, SlotSummary};
 use kelp_server::ports::connections::PortContext;
 use kelp_server::ports::http::{Client, Console, ConsoleParts};
 use rounds::Rounds;
 use sessions::Sessions;
 use slots::{ConnectionSlot, Slots};
 use slow::SlowRequests;
+use tokio::sync::Mutex;
 
 use crate::guard::{Guarded, Site};
 use crate::routes::ENDPOINTS;
@@ -99,9 +101,11 @@ impl Call {
 /// The state of the API of one node.
 pub(crate) struct Api {
     parts: ConsoleParts,
-    cluster: Rounds<Collected>,
+    /// By shard of the map; `None` is that of this node.
+    cluster: Mutex<BTreeMap<Option<u32>, Arc<Rounds<Collected>>>>,
     slow: Rounds<SlowRequests>,
     shards: Rounds<ShardsReport>,
+    hash_slots: Rounds<Vec<SlotSummary>>,
     sessions: Sessions,
     slots: Slots,
 }
@@ -110,9 +114,10 @@ pub(crate) struct Api {
 pub fn open(parts: ConsoleParts) -> Arc<dyn Console> {
     Arc::new(Api {
         parts,
-        cluster: Rounds::default(),
+        cluster: Mutex::default(),
         slow: Rounds::default(),
         shards: Rounds::default(),
+        hash_slots: Rounds::default(),
         sessions: Sessions::default(),
         slots: Slots::new(),
     })

@@ -33,6 +33,7 @@ const FILES: &[(&str, &str, &str)] = &[
     file!("items.js", SCRIPT),
     file!("commands.js", SCRIPT),
     file!("shards.js", SCRIPT),
+    file!("slots.js", SCRIPT),
     file!("icon.svg", "image/svg+xml"),
 ];
 

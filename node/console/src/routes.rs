@@ -23,6 +23,12 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
     },
     Endpoint {
         method: Method::GET,
+        path: "/api/v1/slots",
+        needs: Precondition::Right(Action::Status),
+        handler: |call| Box::pin(shards::slots(call)),
+    },
+    Endpoint {
+        method: Method::GET,
         path: "/api/v1/slow",
         needs: Precondition::Right(Action::SlowLog),
         handler: |call| Box::pin(slow::get(call)),
@@ -85,7 +91,7 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
         method: Method::GET,
         path: "/api/v1/databases",
         needs: Precondition::Right(Action::Scan),
-        handler: |call| Box::pin(std::future::ready(databases::get(&call))),
+        handler: |call| Box::pin(databases::get(call)),
     },
     Endpoint {
         method: Method::POST,

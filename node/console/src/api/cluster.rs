@@ -1,9 +1,11 @@
-//! `GET /api/v1/cluster`: the status, samples and events of all members.
+//! `GET /api/v1/cluster`: the status, samples and events of all members of one shard.
 
 mod collected;
 mod old_member;
 #[cfg(test)]
 mod tests;
+
+use std::sync::Arc;
 
 use axum::http::header::HOST;
 use axum::response::Response;
@@ -16,6 +18,7 @@ use kelp_server::observe::history::{
     DiskFigures, Event, RecentRequest, SERIES, SampleRing, Samples,
 };
 use kelp_server::observe::status_report::ReportedMember;
+use kelp_server::ports::administration::ReportedShard;
 use kelp_server::ports::http::hosts::{host_of, is_loopback};
 use serde::Serialize;
 
@@ -69,18 +72,75 @@ pub(super) struct ClientRoute<'a> {
 }
 
 pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
-    let wanted = ClusterQuery::of(call.request.query()?)?;
-    let (mut round, is_due) = call.api.cluster.join().await;
+    let mut query = call.request.query()?;
+    let other = other_shard(&call, query.parsed("shard")?)?;
+    let (wanted, number) = (
+        ClusterQuery::of(query)?,
+        other.as_ref().map(|other| other.shard),
+    );
+    let rounds = Arc::clone(call.api.cluster.lock().await.entry(number).or_default());
+    let (mut round, is_due) = rounds.join().await;
     if is_due {
-        renew(&call.api, &mut round.state).await;
+        match other {
+            Some(shard) => renew_other(&call.api, shard, &mut round.state).await,
+            None => renew(&call.api, &mut round.state).await,
+        }
         round.end();
     }
     let reached = ClientRoute::of(&call);
     let caller = Caller::new(call.rights()?, call.has_session);
     let now_ms = call.node.clock.wall().get();
     let mut answer = Cluster::new(&round.state, &wanted, &reached, caller, now_ms);
-    answer.shard = call.node.own_shard();
+    answer.shard = number.or(call.node.own_shard());
     Ok(json_response(&answer))
+}
+
+/// The shard with this number, unless it is that of this node.
+fn other_shard(call: &Call, number: Option<u32>) -> Result<Option<ReportedShard>, ApiError> {
+    let map = call.node.shard_map();
+    let Some(number) = number.filter(|number| *number != map.own) else {
+        return Ok(None);
+    };
+    let found = map.shards.into_iter().find(|shard| shard.shard == number);
+    found
+        .map(Some)
+        .ok_or_else(|| ApiError::bad_request(format!("there is no shard {number}")))
+}
+
+/// Like `renew`, for another shard.
+async fn renew_other(api: &Api, shard: ReportedShard, collected: &mut Collected) {
+    let clock = &api.parts.node.clock;
+    let began_ms = clock.wall().get();
+    let asked = shard.nodes.into_iter().map(|node| {
+        let seconds = collected.seconds_missing(node.id, began_ms);
+        let member = ReportedMember {
+            id: node.id,
+            name: node.name,
+            voter: true,
+            client: node.client,
+            peer: node.peer,
+            http: node.http,
+        };
+        async move {
+            let heard = query_member(api, &member, seconds).await;
+            (member, heard, clock.wall().get())
+        }
+    });
+    let heard = join_all(asked).await;
+    collected.renew(api.parts.node.cluster.to_string(), began_ms, heard);
+    // The map does not say which nodes vote.
+    let reports = collected
+        .answers
+        .iter()
+        .filter_map(|answer| answer.report.as_ref());
+    if let Some(newest) = reports.max_by_key(|report| report.applied).cloned() {
+        for answer in &mut collected.answers {
+            answer.member.voter = newest
+                .members
+                .iter()
+                .any(|own| own.id == answer.member.id && own.voter);
+        }
+    }
 }
 
 /// Asks all members for what is new since their last answer.

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use kelp_redis::DATABASE_COUNT;
 use kelp_redis::acl::KeyAccess;
+use kelp_server::ports::administration::DatabaseSize;
 use serde::Serialize;
 
 use super::Call;
@@ -10,36 +11,22 @@ use crate::{ApiError, json_response};
 
 #[derive(Serialize)]
 struct Databases {
-    databases: Vec<Counts>,
+    databases: Vec<DatabaseSize>,
     complete: bool,
 }
 
-#[derive(Serialize)]
-struct Counts {
-    db: u8,
-    keys: u64,
-    expiring_keys: u64,
-    exact: bool,
-}
-
 /// Like INFO, it lists only the databases in which the caller may read all keys.
-pub(crate) fn get(call: &Call) -> Result<Response, ApiError> {
+pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
     call.request.query()?.finish()?;
-    let (rights, raft) = (call.rights()?, &call.node.replica.raft);
-    let estimate = raft.counts().estimate(raft.now());
-    let readable = estimate.databases.iter().filter(|counts| {
-        counts.database < DATABASE_COUNT
+    let (mut databases, complete) = call.api.parts.services.measure_databases().await;
+    let rights = call.rights()?;
+    databases.retain(|size| {
+        size.db < DATABASE_COUNT
             && rights.allow_all_keys(KeyAccess::Read)
-            && rights.check_database(counts.database).is_ok()
-    });
-    let databases = readable.map(|counts| Counts {
-        db: counts.database,
-        keys: counts.keys,
-        expiring_keys: counts.expiring_keys,
-        exact: counts.is_exact,
+            && rights.check_database(size.db).is_ok()
     });
     Ok(json_response(&Databases {
-        databases: databases.collect(),
-        complete: estimate.is_complete,
+        databases,
+        complete,
     }))
 }

@@ -66,7 +66,7 @@ pub(super) enum Unanswered {
 }
 
 impl Api {
-    /// Asks another member for a report. One whose heartbeats have stopped costs 50 ms at most.
+    /// Asks another node for a report. A member whose heartbeats have stopped costs 50 ms at most.
     pub(super) async fn request_report(
         &self,
         node: u16,
@@ -80,11 +80,20 @@ impl Api {
                 (peer.state, peer.age)
             })
         };
+        // The nodes of other shards send no heartbeats here.
+        let is_member = self
+            .parts
+            .node
+            .replica
+            .raft
+            .status()
+            .members
+            .contains_key(&node);
         let answer = members.ask_peer(node, request.into(), ANSWER_TIME_MAX);
         let answer = tokio::select! {
             biased;
             answer = answer => answer,
-            () = silence(heartbeats) => Err("its heartbeats do not arrive".to_owned()),
+            () = silence(heartbeats), if is_member => Err("its heartbeats do not arrive".to_owned()),
         };
         let answer = answer.map_err(Unanswered::Failed)?;
         match answer.status {

@@ -1,9 +1,11 @@
 //! `GET /api/v1/shards`: what `kelp shard list` shows, and the consoles of all nodes.
+//! `GET /api/v1/slots`: what `kelp shard slots` shows.
 
 use std::collections::BTreeMap;
 
 use axum::response::Response;
-use kelp_server::ports::administration::ShardsReport;
+use kelp_redis::cluster::SLOT_COUNT;
+use kelp_server::ports::administration::{ShardSlots, ShardsReport};
 use serde::Serialize;
 
 use super::Call;
@@ -36,4 +38,15 @@ pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
     });
     let consoles = consoles.collect();
     Ok(json_response(&Shards { report, consoles }))
+}
+
+pub(crate) async fn slots(call: Call) -> Result<Response, ApiError> {
+    call.request.query()?.finish()?;
+    let (mut round, is_due) = call.api.hash_slots.join().await;
+    if is_due {
+        let shards = call.api.parts.services.measure_slots(0..SLOT_COUNT).await;
+        round.state = shards.into_iter().map(ShardSlots::into_summary).collect();
+        round.end();
+    }
+    Ok(json_response(&BTreeMap::from([("shards", &round.state)])))
 }

@@ -1,4 +1,6 @@
-//! `GET /api/v1/slow`: the slow requests of all members, with only the keys the caller may read.
+//! `GET /api/v1/slow`: the slow requests of all shards, with only the keys the caller may read.
+
+use std::collections::BTreeSet;
 
 use axum::response::Response;
 use futures_util::future::join_all;
@@ -30,7 +32,13 @@ pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
 async fn collect(api: &Api) -> SlowRequests {
     let own = api.parts.node.node.get();
     let members = api.parts.node.replica.raft.status().members;
-    let others = members.keys().map(|id| id.get()).filter(|id| *id != own);
+    let shards = api.parts.node.shard_map().shards;
+    let listed = shards
+        .iter()
+        .flat_map(|shard| &shard.nodes)
+        .map(|node| node.id);
+    let nodes: BTreeSet<_> = members.keys().map(|id| id.get()).chain(listed).collect();
+    let others = nodes.into_iter().filter(|id| *id != own);
     let logs = join_all(others.map(|node| async move {
         let report = ReportKind::SlowLog;
         let log = api

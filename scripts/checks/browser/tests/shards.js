@@ -14,6 +14,12 @@ exports["the table of shards shows each, and leads to its nodes"] = async ({ pro
     await tab.sees("#shards tr", /1Serving8192–16383n4, n5, n61/);
     await cluster.control("kill", 5);
     await tab.sees("#shards tr", /No answer from node 58192–16383n4, n5, n60/);
+    await tab.role("link", "Shard 1").click();
+    await tab.sees("#health", "Shard 1: Degraded");
+    await tab.sees("#nodes h3", "n6");
+    await tab.role("button", "Measure").click();
+    await tab.sees("#slots tr", /8192–921500 B0/);
+    await tab.sees("#slots p", "The requests of node 5 are missing");
     await tab.audit("shards");
     await browser.closeTabs();
   } finally {
