@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::administration::{AccessRequest, AuditEntry};
+use kelp_server::ports::administration::{AccessRequest, AuditEntry, ShardQuery};
 use serde::Serialize;
 use time::OffsetDateTime;
 
-use super::request::send;
-use crate::base::connection::Target;
+use super::request::{call_once, send};
 use crate::base::output::{print, print_json, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 use crate::cluster::shard::routing::{Routing, ShardChoice};
@@ -60,10 +59,12 @@ pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure
         None if args.from == 0 && routing.is_ambiguous(args.choice) => {
             read_all(&routing, args.last)?
         }
-        None => read(&target, None, args.from, args.last)?,
-        Some(_) => read(
-            &routing.nodes_of(routing.choose(args.choice, None)?)?,
-            None,
+        None => read(args.from, args.last, &|first, last_count| {
+            send(&target, &AccessRequest::Audit { first, last_count })
+        })?,
+        Some(_) => read_shard(
+            &routing,
+            routing.choose(args.choice, None)?,
             args.from,
             args.last,
         )?,
@@ -80,22 +81,47 @@ pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure
     })
 }
 
+/// Takes the first number and the count of newest records.
+type ReadPage<'a> = &'a dyn Fn(u64, Option<u64>) -> Result<Vec<AuditEntry>, Failure>;
+
+/// A given endpoint of another shard is asked first, because this host may reach no other node.
+fn read_shard(
+    routing: &Routing,
+    shard: u32,
+    first: u64,
+    last_count: Option<u64>,
+) -> Result<Vec<Row>, Failure> {
+    let nodes = routing.nodes_of(shard)?;
+    read(first, last_count, &|first, last_count| {
+        let query = AccessRequest::ShardQuery(ShardQuery::Audit {
+            shard,
+            first,
+            last_count,
+        });
+        if let Some(endpoint) = routing.endpoint_outside(shard)
+            && let Some(page) = block_on(async { Ok(call_once(&nodes, endpoint, &query).await) })?
+        {
+            return Ok(page);
+        }
+        send(&nodes, &AccessRequest::Audit { first, last_count })
+    })
+}
+
 fn read(
-    target: &Target,
-    shard: Option<u32>,
     mut first: u64,
     mut last_count: Option<u64>,
+    read_page: ReadPage<'_>,
 ) -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
     loop {
-        let page: Vec<AuditEntry> = send(target, &AccessRequest::Audit { first, last_count })?;
+        let page = read_page(first, last_count)?;
         let Some(last) = page.last() else {
             return Ok(rows);
         };
         (first, last_count) = (last.number.saturating_add(1), None);
         rows.extend(page.into_iter().map(|entry| Row {
             entry,
-            shard,
+            shard: None,
             until: None,
         }));
     }
@@ -106,11 +132,11 @@ fn read_all(routing: &Routing, last_count: Option<u64>) -> Result<Vec<Row>, Fail
     let (mut rows, mut failures, shards) = (Vec::new(), Vec::new(), routing.numbers());
     let asked = last_count.map(|count| count.max(MERGED_COUNT_MIN));
     for shard in &shards {
-        match routing
-            .nodes_of(*shard)
-            .and_then(|nodes| read(&nodes, Some(*shard), 0, asked))
-        {
-            Ok(own) => rows.extend(own),
+        match read_shard(routing, *shard, 0, asked) {
+            Ok(own) => rows.extend(own.into_iter().map(|row| Row {
+                shard: Some(*shard),
+                ..row
+            })),
             Err(failure) => failures.push((shard, failure)),
         }
     }

@@ -206,6 +206,7 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::Audit { .. }
             | AccessRequest::Standing { .. }
             | AccessRequest::Position
+            | AccessRequest::ShardQuery(_)
             | AccessRequest::Relate { .. }
             | AccessRequest::Certs(CertsRequest::List)
             | AccessRequest::Shard(ShardRequest::Status | ShardRequest::Findings)

@@ -2,6 +2,7 @@
 
 mod list;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -168,7 +169,7 @@ fn add(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
         shards => join_peers(shards, shard),
     };
     print(target.output, &done, || {
-        start_steps(done.id, &member, &others)
+        start_steps(done.id, &member, &others, &[])
     })?;
     if args.wait {
         let join = Join {
@@ -237,25 +238,44 @@ fn other_peers(id: u16, target: &Target) -> String {
     others.unwrap_or_else(|_| "A:4801,B:4801".to_owned())
 }
 
-/// Instructions for starting a new node, which joins the peers `others`.
-pub(super) fn start_steps(id: u16, member: &RequestedMember, others: &str) -> String {
+/// Instructions for starting a new node, which joins the peers `others`. `options` are quoted.
+pub(super) fn start_steps(
+    id: u16,
+    member: &RequestedMember,
+    others: &str,
+    options: &[String],
+) -> String {
     let RequestedMember {
         peer, client, http, ..
     } = member;
-    let host = peer
-        .rsplit_once(':')
-        .map_or(peer.as_str(), |(host, _)| host);
-    let host = host.trim_matches(['[', ']']);
+    let host = for_shell(host_of(peer));
+    let [peer, client, http] = [peer, client, http].map(|address| listen_address(address));
     // The brackets of an IPv6 address are a pattern for a shell.
-    let [host, peer, client, http, others] = [host, peer, client, http, others].map(for_shell);
+    let [peer, client, http, others] = [peer.as_str(), &client, &http, others].map(for_shell);
+    let options: String = options.iter().flat_map(|option| [" ", option]).collect();
     format!(
         "node {id} may join\n\
          make its certificates where the authority's key is, and copy the folder to {host}:\n  \
          kelp certs issue --ca-dir authority --node {id} --host {host} --out n{id}\n\
          start it there, on an empty directory:\n  \
          kelp start --dir /var/lib/kelp --certs n{id} --client {client} --peer {peer} --http {http} \\\n    \
-         --join {others}\n"
+         --join {others}{options}\n"
     )
+}
+
+/// The host of `HOST:PORT`, without brackets.
+pub(super) fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_matches(['[', ']'])
+}
+
+/// Where a node listens that is reached at `address`. It cannot listen on a name.
+pub(super) fn listen_address(address: &str) -> String {
+    match address.rsplit_once(':') {
+        Some(("localhost", port)) => format!("127.0.0.1:{port}"),
+        Some((_, port)) if address.parse::<SocketAddr>().is_err() => format!("0.0.0.0:{port}"),
+        _ => address.to_owned(),
+    }
 }
 
 /// Requests a change of a member from its shard.

@@ -2,7 +2,10 @@
 
 mod check;
 mod list;
+mod options;
+mod preview;
 pub(crate) mod routing;
+mod slots;
 pub(crate) mod split;
 pub(crate) mod summary;
 
@@ -11,8 +14,9 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::ports::administration::{
-    AccessRequest, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
+    AccessRequest, ShardQuery, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
 };
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::access::request::call;
@@ -23,6 +27,10 @@ use crate::base::{ClientArgs, Context};
 /// The pause between two queries about a split. Each reaches all shards.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// What the commands that lead to shards say about pipelines.
+pub(crate) const ORDER_ADVICE: &str = "Redis pipelines wait at each change of shard, unless the node has \
+    resp_order = \"slot\" (--resp-order slot), which keeps their order only within a slot";
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The slot rule: in database 0, an atomic request stays within one of the 16,384 hash slots of Redis
@@ -31,6 +39,7 @@ Cluster. Keys with the same {tag} share a slot. The other databases have no such
 Examples:
   kelp shard check 10m          lists the requests that break the rule, and refuses none
   kelp shard enable
+  kelp shard slots              shows where the data and the requests are
   kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801
   kelp shard list")]
 pub(crate) struct ShardArgs {
@@ -58,6 +67,8 @@ enum ShardCommand {
     Split(split::SplitArgs),
     /// Show the slots, nodes, size and load of each shard, and the progress of splits
     List(ClientArgs),
+    /// Show the keys, bytes and requests by slot, also before the first split
+    Slots(slots::SlotsArgs),
     /// Abort a split that is not committed
     Cancel {
         /// The shard that is being split
@@ -81,6 +92,7 @@ pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure
             return block_on(check::run(&client.resolve(context)?, duration));
         }
         ShardCommand::Split(args) => return split::run(args, context),
+        ShardCommand::Slots(args) => return slots::run(args, context),
         ShardCommand::List(client) => {
             let target = client.resolve(context)?;
             let report = block_on(request(&target, SplitRequest::List))?;
@@ -129,6 +141,10 @@ pub(crate) async fn request(
     request: SplitRequest,
 ) -> Result<ShardsReport, Failure> {
     Ok(call(target, &AccessRequest::Shards(request)).await?.0)
+}
+
+async fn query<T: DeserializeOwned>(target: &Target, query: ShardQuery) -> Result<T, Failure> {
+    Ok(call(target, &AccessRequest::ShardQuery(query)).await?.0)
 }
 
 /// Sends a request about the slot rule.

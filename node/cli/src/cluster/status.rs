@@ -18,7 +18,7 @@ use crate::base::{ClientArgs, Context};
 mod histories;
 mod members;
 
-pub(crate) use members::{query_members, query_members_for, query_status};
+pub(crate) use members::{query_members, query_members_for, query_shard_for, query_status};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -55,6 +55,9 @@ pub(crate) struct TopArgs {
 struct Activity {
     node: u16,
     role: &'static str,
+    /// Given if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u32>,
     writes_per_second: f64,
     reads_per_second: f64,
     redis_commands_per_second: f64,
@@ -94,12 +97,14 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
     let mut scraped = Instant::now();
     let mut shown = 0;
     while times.is_none_or(|times| shown < times) {
+        // A split may have added a shard.
+        routing.refresh(every / 2).await;
         ticker.tick().await;
         let now = match query(&routing).await {
             Ok(now) => now,
             // A failover is when one looks, so the other members take the place of the endpoints.
             Err(failure) if failure.exit == Exit::Unavailable => {
-                let members = before.values().map(|(answer, _)| &answer.member.client);
+                let members = before.values().map(|(answer, ..)| &answer.member.client);
                 routing.add_endpoints(members);
                 query(&routing).await?
             }
@@ -109,10 +114,13 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
         scraped = Instant::now();
         let activities: Vec<Activity> = now
             .iter()
-            .filter_map(|(node, (answer, samples))| {
-                let (_, earlier) = before.get(node)?;
+            .filter_map(|(node, (answer, samples, shard))| {
+                let (_, earlier, _) = before.get(node)?;
                 let gained = samples.since(earlier);
-                Some(Activity::of(answer, &gained, samples, passed))
+                Some(Activity {
+                    shard: *shard,
+                    ..Activity::of(answer, &gained, samples, passed)
+                })
             })
             .collect();
         if target.output == OutputFormat::Table {
@@ -130,17 +138,20 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
     Ok(())
 }
 
-type Scraped = BTreeMap<u16, (Answer, Samples)>;
+type Scraped = BTreeMap<u16, (Answer, Samples, Option<u32>)>;
 
 /// Fetches the metrics of all nodes that answer.
 async fn query(routing: &Routing) -> Result<Scraped, Failure> {
     let shards = routing.query_all(&[ReportKind::Metrics]).await?;
-    let answers = shards.into_iter().flat_map(|shard| shard.answers);
-    let scraped = answers.filter_map(|answer| {
-        let samples = Samples::parse(answer.reported(0).ok()?);
-        Some((answer.member.id, (answer, samples)))
-    });
-    Ok(scraped.collect())
+    let mut scraped = Scraped::new();
+    for queried in shards {
+        let shard = (routing.shards().len() > 1).then_some(queried.shard);
+        scraped.extend(queried.answers.into_iter().filter_map(|answer| {
+            let samples = Samples::parse(answer.reported(0).ok()?);
+            Some((answer.member.id, (answer, samples, shard)))
+        }));
+    }
+    Ok(scraped)
 }
 
 impl Activity {
@@ -171,6 +182,7 @@ impl Activity {
         Self {
             node: answer.member.id,
             role: answer.role(),
+            shard: None,
             writes_per_second: rate(RequestKind::Write),
             reads_per_second: rate(RequestKind::Read),
             redis_commands_per_second: all(RESP_COMMANDS),
@@ -200,9 +212,10 @@ fn is_of(labels: &str, kinds: &[RequestKind]) -> bool {
     kinds.iter().any(|kind| found == Some(kind.label()))
 }
 
-const COLUMNS: [&str; 13] = [
+const COLUMNS: [&str; 14] = [
     "NODE",
     "ROLE",
+    "SHARD",
     "WRITES/S",
     "READS/S",
     "REDIS/S",
@@ -217,13 +230,18 @@ const COLUMNS: [&str; 13] = [
 ];
 
 /// The column from which a narrow terminal gets a second table.
-const SECOND_TABLE_FROM: usize = 7;
+const SECOND_TABLE_FROM: usize = 8;
+
+/// The column that a cluster of one shard lacks.
+const SHARD_COLUMN: usize = 2;
 
 /// One line for each node, or two if that is more than the `width` of a terminal.
 fn table(activities: &[Activity], width: Option<usize>) -> String {
+    let has_shards = activities.iter().any(|activity| activity.shard.is_some());
     let of_columns = |is_shown: &dyn Fn(usize) -> bool| {
         let shown = |cells: [String; COLUMNS.len()]| {
             let cells = cells.into_iter().enumerate();
+            let cells = cells.filter(|(at, _)| has_shards || *at != SHARD_COLUMN);
             let cells = cells.filter_map(|(at, cell)| is_shown(at).then_some(cell));
             cells.collect::<Vec<_>>()
         };
@@ -250,6 +268,7 @@ fn cells(activity: &Activity) -> [String; COLUMNS.len()] {
     [
         activity.node.to_string(),
         activity.role.to_owned(),
+        activity.shard.unwrap_or(0).to_string(),
         format!("{:.0}", activity.writes_per_second),
         format!("{:.0}", activity.reads_per_second),
         format!("{:.0}", activity.redis_commands_per_second),
@@ -337,6 +356,10 @@ kelp_resp_failures_total{status="bad_request"} 4
         assert_eq!(fields(&activity, rates), json!([12.0, 4.0, 6.0, errors]));
         let latencies = fields(&activity, "p99_ms read_p99_ms write_p99_ms");
         assert_eq!(latencies, json!([500.0, 125.0, 500.0]));
+        let activity = Activity {
+            shard: Some(1),
+            ..activity
+        };
         let narrow = table(std::slice::from_ref(&activity), Some(80));
         assert!(narrow.lines().all(|line| line.len() <= 80), "{narrow}");
         assert!(COLUMNS.iter().all(|name| narrow.contains(name)), "{narrow}");

@@ -98,10 +98,12 @@ impl Args for OptionArgs {
                 .value_name(spec.value)
                 .help(format!("{}{default} [env: {}]", spec.help, spec.variable()));
             command.arg(match spec.shape {
-                Shape::Single => arg.action(ArgAction::Set),
+                // The last one counts, so a script can add to a command that `kelp` has printed.
+                Shape::Single => arg.action(ArgAction::Set).overrides_with(spec.name),
                 Shape::List(_) => arg.action(ArgAction::Append),
                 Shape::Switch => arg
                     .action(ArgAction::Set)
+                    .overrides_with(spec.name)
                     .num_args(0..=1)
                     .require_equals(true)
                     .default_missing_value("true"),

@@ -1,21 +1,21 @@
 //! `kelp shard check`: collects the violations that the nodes list, and prints them together.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kelp_command::interruption::Interruption;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::ports::administration::{
-    CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
+    AffectedClients, CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
 };
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::ask;
+use super::{ORDER_ADVICE, ask};
 use crate::base::connection::Target;
-use crate::base::output::{print, table};
+use crate::base::output::{print, printable, table};
 
 /// A node that restarts forgets its findings, so those of this last stretch can be lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +28,10 @@ struct Collected {
     findings: BTreeMap<(String, String), BTreeMap<u16, ReportedFinding>>,
     unlisted: BTreeMap<u16, u64>,
     missing: Vec<u16>,
+    waiting_pipelines: BTreeMap<u16, u64>,
+    caching_clients: BTreeSet<String>,
+    /// The nodes that report neither of these.
+    older: BTreeSet<u16>,
 }
 
 #[derive(Serialize)]
@@ -36,6 +40,8 @@ struct Summary {
     findings: Vec<ReportedFinding>,
     unlisted: u64,
     missing_nodes: Vec<u16>,
+    waiting_pipelines: u64,
+    caching_clients: Vec<String>,
 }
 
 pub(super) fn parse_length(text: &str) -> Result<Duration, String> {
@@ -73,6 +79,7 @@ pub(super) async fn run(target: &Target, length: Duration) -> Result<Exit, Failu
     if failure.is_none() || !is_clean {
         print(target.output, &summary, || summary.text())?;
     }
+    summary.warn();
     let exit = if is_clean { Exit::Done } else { Exit::Negative };
     failure.or(early_end).map_or(Ok(exit), Err)
 }
@@ -101,6 +108,18 @@ impl Collected {
         for member in report.nodes {
             let unlisted = self.unlisted.entry(member.node).or_default();
             *unlisted = member.unlisted.max(*unlisted);
+            let affected = member.affected.unwrap_or_else(|| {
+                if self.older.insert(member.node) {
+                    terminal::message(format!(
+                        "node {} runs an older release, and reports no pipelines or caches",
+                        member.node
+                    ));
+                }
+                AffectedClients::default()
+            });
+            let waiting = self.waiting_pipelines.entry(member.node).or_default();
+            *waiting = affected.waiting_pipelines.max(*waiting);
+            self.caching_clients.extend(affected.caching_clients);
             for finding in member.findings {
                 let (kind, count) = (
                     (finding.request.clone(), finding.pattern.clone()),
@@ -130,11 +149,27 @@ impl Collected {
             findings,
             unlisted: self.unlisted.values().sum(),
             missing_nodes: self.missing,
+            waiting_pipelines: self.waiting_pipelines.values().sum(),
+            caching_clients: self.caching_clients.into_iter().collect(),
         }
     }
 }
 
 impl Summary {
+    /// Names what keeps the rule, but gets slower with shards.
+    fn warn(&self) {
+        let count = self.waiting_pipelines;
+        terminal::message(format!("pipelines that would wait with shards: {count}"));
+        terminal::message(ORDER_ADVICE);
+        if !self.caching_clients.is_empty() {
+            terminal::message(format!(
+                "warning: these clients use CLIENT TRACKING, and their cache would stop working for \
+                 the keys of other shards: {}; move them to the cluster-mode port",
+                printable(&self.caching_clients.join(", "))
+            ));
+        }
+    }
+
     fn incomplete(&self) -> Option<Failure> {
         let node = self.missing_nodes.first()?;
         let text = format!("the check is incomplete: node {node} does not answer, or is behind");

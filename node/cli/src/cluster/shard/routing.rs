@@ -1,4 +1,4 @@
-//! Finds the nodes to which a command about one shard must go. Nodes do not forward such requests.
+//! Finds the nodes to which a command about one shard must go. Nodes forward only queries.
 //!
 //! A cluster that gives no map, because of its release or the user's rights, is one shard.
 
@@ -16,9 +16,9 @@ use kelp_server::ports::administration::{
 };
 use tokio::time::timeout;
 
-use crate::access::request::call_if_served;
+use crate::access::request::{call_if_served, call_once};
 use crate::base::connection::Target;
-use crate::cluster::status::{query_members, query_members_for};
+use crate::cluster::status::{query_members, query_members_for, query_shard_for};
 
 /// The wait for other endpoints after the first reply; they may have a newer map.
 const OTHERS_TIME_MAX: Duration = Duration::from_millis(200);
@@ -41,6 +41,8 @@ pub(crate) struct Routing {
     shards: Vec<ReportedShard>,
     /// The shard of each given endpoint. Behind port mapping, only these can be reached.
     endpoints: Vec<(String, u32)>,
+    /// Whether any of them has given a map.
+    has_map: bool,
 }
 
 /// The answers of the members of one shard.
@@ -91,6 +93,7 @@ impl Routing {
 
     /// From the maps that these endpoints have given.
     fn of(target: &Target, mut maps: Vec<(String, ShardsReport)>) -> Self {
+        let has_map = !maps.is_empty();
         // A node without data has version 0 too, and does not know its shard.
         maps.retain(|(_, map)| map.version > 0);
         let newest = maps
@@ -102,9 +105,43 @@ impl Routing {
         let shards = shards.filter(|shards| shards.iter().any(is_split));
         Self {
             given: target.clone(),
+            has_map,
             shards: shards.unwrap_or_default(),
             endpoints: maps.into_iter().map(|(at, map)| (at, map.own)).collect(),
         }
+    }
+
+    /// Asks for the map again, for at most `time_max`. Without an answer, the old one stays.
+    pub(crate) async fn refresh(&mut self, time_max: Duration) {
+        if !self.has_map {
+            return;
+        }
+        let (target, request) = (
+            &self.given.within(time_max),
+            &AccessRequest::Shards(SplitRequest::Map),
+        );
+        let maps = target.endpoints.iter().map(|endpoint| async move {
+            Some((
+                endpoint.clone(),
+                call_once(target, endpoint, request).await?,
+            ))
+        });
+        let new = Self::of(
+            &self.given,
+            join_all(maps).await.into_iter().flatten().collect(),
+        );
+        if new.has_map && new.shards.len() >= self.shards.len() {
+            *self = new;
+        }
+    }
+
+    /// A given endpoint that answers, if none of those is in this shard.
+    pub(crate) fn endpoint_outside(&self, number: u32) -> Option<&str> {
+        let (first, _) = self.endpoints.first()?;
+        self.endpoints
+            .iter()
+            .all(|(_, own)| *own != number)
+            .then_some(first.as_str())
     }
 
     /// Also asks at these addresses from now on. With shards, the map has all addresses already.
@@ -125,7 +162,15 @@ impl Routing {
     /// Asks the members of all shards for `reports`. Fails only if no shard answers.
     pub(crate) async fn query_all(&self, reports: &[ReportKind]) -> Result<Vec<Queried>, Failure> {
         let query = async |number| {
-            let queried = query_members_for(&self.nodes_of(number)?, reports).await;
+            let mut target = self.nodes_of(number)?;
+            let shard = self.shards.iter().find(|shard| shard.shard == number);
+            let queried = if let Some((shard, endpoint)) = shard.zip(self.endpoint_outside(number))
+            {
+                target.endpoints.push(endpoint.to_owned());
+                query_shard_for(&target, &shard.nodes, reports).await
+            } else {
+                query_members_for(&target, reports).await
+            };
             queried.map(|(report, mut answers)| {
                 let others = self.shards.iter().filter(|shard| shard.shard != number);
                 answers.retain(|own| {

@@ -1,5 +1,6 @@
 //! `kelp shard split`: plans a split, says how to start its nodes, and waits for its decision.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -7,14 +8,16 @@ use indicatif::{HumanBytes, HumanDuration};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::ports::administration::{
-    ReportedShard, ReportedSplit, ShardNode, ShardsReport, SplitRequest,
+    ReportedShard, ReportedSplit, ShardNode, ShardQuery, ShardsReport, SplitRequest,
 };
 use kelp_server::ports::members::RequestedMember;
 use serde::Serialize;
 use tokio::time::sleep;
 
+use super::options::Inherited;
+use super::preview::Preview;
 use super::routing::join_peers;
-use super::{POLL_INTERVAL, request};
+use super::{ORDER_ADVICE, POLL_INTERVAL, query, request};
 use crate::base::connection::Target;
 use crate::base::output::{print, printable};
 use crate::base::{ClientArgs, Context};
@@ -26,18 +29,23 @@ The new nodes copy the whole shard, and then leave it with the upper half of its
 prints how to start them. It needs `kelp shard enable`. Shards cannot be merged.
 
 Examples:
+  kelp shard split 0 --dry-run
   kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801 --wait")]
 pub(super) struct SplitArgs {
     /// The shard to split, as shown by `kelp shard list`
     shard: u32,
     /// The new nodes, as many as the shard has voters: `[NAME=]HOST:PORT,...` of their peer ports
-    peers: String,
+    #[arg(required_unless_present = "dry_run")]
+    peers: Option<String>,
     /// The first slot of the new shard [default: the middle of the shard's slots]
     #[arg(long, value_name = "SLOT")]
     at: Option<u16>,
     /// Wait until the split is committed; exit with 5 if it is aborted
     #[arg(long)]
     wait: bool,
+    /// Only show what would move
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -55,22 +63,46 @@ pub(crate) struct Plan {
     /// What each new node copies; null if the parent has not answered.
     copy_bytes: Option<u64>,
     copy_seconds: Option<u64>,
+    /// What moves; null if the parent has not answered.
+    preview: Option<Preview>,
+    /// The further flags of `kelp start`, by node id.
+    options: BTreeMap<u16, Vec<String>>,
+    /// What the operator must add to them.
+    notes: Vec<String>,
+    /// The members of all shards.
+    #[serde(skip)]
+    members: Vec<ShardNode>,
     /// A version of the map that has the split.
     #[serde(skip)]
     version: u64,
 }
 
 pub(super) fn run(args: SplitArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    let members = args.peers.split(',').map(str::trim).map(parse_member);
-    let members = members.collect::<Result<_, _>>()?;
+    let members = args.peers.iter().flat_map(|peers| peers.split(','));
+    let members = members
+        .map(str::trim)
+        .map(parse_member)
+        .collect::<Result<_, _>>()?;
     let target = args.client.resolve(context)?;
+    if args.dry_run {
+        return block_on(dry_run(&target, args.shard, args.at, members));
+    }
     block_on(async {
+        // Nodes that run already can complete a split within moments of its plan.
+        let preview = Preview::request(&target, args.shard, args.at).await;
         let mut plan = Plan::request(&target, args.shard, args.at, members, None).await?;
         // The split is planned, so its next steps are printed also without an estimate.
         if let Ok(report) = request(&target, SplitRequest::List).await {
             plan.estimate(&report);
         }
+        plan.inherit_options(&target).await;
+        let warning = match &preview {
+            Ok(preview) => preview.warning.clone(),
+            Err(failure) => Some(format!("it is not known what moves: {}", failure.message)),
+        };
+        plan.preview = preview.ok();
         print(target.output, &plan, || plan.text())?;
+        warn(warning);
         if args.wait {
             plan.wait(&target).await?;
             let (child, first, last) = (plan.child, plan.first_slot, plan.last_slot);
@@ -78,6 +110,37 @@ pub(super) fn run(args: SplitArgs, context: Context<'_>) -> Result<Exit, Failure
         }
         Ok(Exit::Done)
     })
+}
+
+async fn dry_run(
+    target: &Target,
+    shard: u32,
+    at: Option<u16>,
+    members: Vec<RequestedMember>,
+) -> Result<Exit, Failure> {
+    let preview = Preview::request(target, shard, at).await?;
+    print(target.output, &preview, || {
+        format!(
+            "{}{ORDER_ADVICE}\nthis is a dry run: nothing was changed\n",
+            preview.text()
+        )
+    })?;
+    warn(preview.warning);
+    if !members.is_empty() {
+        let tried = query::<()>(target, ShardQuery::TrySplit { shard, members }).await;
+        warn(
+            tried
+                .err()
+                .map(|failure| format!("the split would be refused: {}", failure.message)),
+        );
+    }
+    Ok(Exit::Done)
+}
+
+fn warn(warning: Option<String>) {
+    if let Some(warning) = warning {
+        terminal::message(format!("warning: {warning}"));
+    }
 }
 
 impl Plan {
@@ -109,9 +172,13 @@ impl Plan {
             last_slot: parent.last_slot,
             nodes: split.nodes,
             join: join_peers(&report.shards, shard),
-            copy_bytes: None,
-            copy_seconds: None,
             version: report.version,
+            members: report
+                .shards
+                .iter()
+                .flat_map(|own| own.nodes.clone())
+                .collect(),
+            ..Self::default()
         })
     }
 
@@ -163,6 +230,27 @@ impl Plan {
         }
     }
 
+    async fn inherit_options(&mut self, target: &Target) {
+        let options = query::<Vec<_>>(target, ShardQuery::Options { shard: self.shard });
+        match options.await {
+            Ok(options) => {
+                let nodes = [&self.members[..], &self.nodes].concat();
+                let mut inherited = Inherited::new(&options, &nodes);
+                self.options = self
+                    .nodes
+                    .iter()
+                    .map(|node| (node.id, inherited.flags_of(node)))
+                    .collect();
+                self.notes = inherited.notes();
+            }
+            Err(failure) => self.notes.push(format!(
+                "give each node the other options of the shard too, such as --resp, --resp-cluster \
+                 and --backup-to; they are not known here: {}",
+                failure.message
+            )),
+        }
+    }
+
     fn text(&self) -> String {
         let Self {
             shard,
@@ -174,6 +262,7 @@ impl Plan {
         let mut parts = vec![format!(
             "shard {child} will take slots {first_slot}-{last_slot} from shard {shard}\n"
         )];
+        parts.extend(self.preview.as_ref().map(Preview::text));
         parts.extend(self.copy_bytes.zip(self.copy_seconds).map(|(bytes, seconds)| {
             let (bytes, time) = (HumanBytes(bytes), HumanDuration(Duration::from_secs(seconds)));
             format!("each new node copies {bytes} of tables: about {time} at this snapshot_rate\n")
@@ -195,10 +284,12 @@ impl Plan {
                     http,
                 },
                 &self.join,
+                self.options.get(&id).map_or(&[], Vec::as_slice),
             )
         }));
+        parts.extend(self.notes.iter().map(|note| printable(note) + "\n"));
         parts.push(format!(
-            "give each node the other options of the shard too, such as --resp, --resp-cluster and --backup-to\n\
+            "{ORDER_ADVICE}\n\
              `kelp shard list` shows the progress, and `kelp shard cancel {shard}` aborts the split\n\
              once it is committed, it cannot be undone\n"
         ));

@@ -13,6 +13,7 @@ use kelp_command::{Exit, Failure};
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::reports::{ReportKind, ReportRequest};
 use kelp_server::observe::status_report::{FullStatus, ReportedMember, StatusReport};
+use kelp_server::ports::administration::ShardNode;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::base::connection::Target;
@@ -76,13 +77,52 @@ pub(crate) async fn query_members_for(
     let Some(best) = best else {
         return Err(no_answer(Vec::new(), &target.endpoints));
     };
-    let mut members = best.status.report.members.clone();
-    if members.is_empty() {
-        members.push(lone_member(&best.status.report, target));
+    let report = best.status.report.clone();
+    let answers = query_each(target, timeouts, &contacts, &report, reports).await?;
+    Ok((report, answers))
+}
+
+/// Like `query_members_for`, for the shard of `nodes`. Endpoints of other shards pass queries on.
+pub(crate) async fn query_shard_for(
+    target: &Target,
+    nodes: &[ShardNode],
+    reports: &[ReportKind],
+) -> Result<(StatusReport, Vec<Answer>), Failure> {
+    let timeouts = Timeouts::of(target);
+    let contacts = query_endpoints(target, timeouts).await?;
+    let own = contacts.iter().map(|contact| &contact.status.report);
+    let own = own.filter(|report| nodes.iter().any(|node| node.id == report.node));
+    let mut report = own.max_by_key(|report| report.applied).cloned();
+    let queries = nodes
+        .iter()
+        .map(|node| query_through(target, &contacts, node.id, timeouts.deadline()));
+    let mut queries: FuturesUnordered<_> = queries.collect();
+    // A node without data knows no members.
+    while report
+        .as_ref()
+        .is_none_or(|report| report.members.is_empty())
+        && let Some(answer) = queries.next().await
+    {
+        report = answer.ok().map(|(status, _)| status.report);
     }
-    let cluster = &best.status.report.cluster_id;
+    let report = report.ok_or_else(|| Failure::unavailable("none of its nodes answers"))?;
+    let answers = query_each(target, timeouts, &contacts, &report, reports).await?;
+    Ok((report, answers))
+}
+
+/// Queries the members that `report` lists.
+async fn query_each(
+    target: &Target,
+    timeouts: Timeouts,
+    contacts: &[Contact],
+    report: &StatusReport,
+    reports: &[ReportKind],
+) -> Result<Vec<Answer>, Failure> {
+    let (cluster, mut members) = (&report.cluster_id, report.members.clone());
+    if members.is_empty() {
+        members.push(lone_member(report, target));
+    }
     // Each member proceeds independently, so silent ones do not use up the others' time.
-    let contacts = &contacts;
     let answers = join_all(members.into_iter().map(|member| async move {
         let answer = query_member(target, timeouts, contacts, cluster, &member).await;
         let (status, route) = match answer {
@@ -103,7 +143,7 @@ pub(crate) async fn query_members_for(
     let mut reported = answers.iter().flat_map(|answer| &answer.reported);
     match reported.find_map(|result| result.as_ref().err().filter(|text| is_denial(text))) {
         Some(denial) => Err(Failure::refused(denial)),
-        None => Ok((best.status.report.clone(), answers)),
+        None => Ok(answers),
     }
 }
 

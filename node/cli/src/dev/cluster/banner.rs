@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use kelp_command::words::for_shell;
 
 use super::{ClusterFile, ClusterNode, Exit, Failure, Layout, Monitoring, Topology, terminal};
+use crate::cluster::shard::ORDER_ADVICE;
 
 /// What there is to say about a cluster that is ready.
 pub(super) struct Banner<'a> {
@@ -43,6 +44,9 @@ impl Banner<'_> {
         lines.push("try, in another terminal:".to_owned());
         let commands = self.commands(program).into_iter();
         lines.extend(commands.map(|command| format!("  {command}")));
+        if self.topology.shards.is_some() {
+            lines.push(format!("{ORDER_ADVICE}; here, set KELP_RESP_ORDER=slot"));
+        }
         if let Some(monitoring) = self.monitoring {
             let url = monitoring.grafana_url();
             lines.push(format!("for dashboards at {url}, run these two:"));
