@@ -62,6 +62,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("redis-clients", "Real Redis clients"),
         script("redis-cts FILE PORT", "Redis compatibility cases; empties the server at PORT"),
         script("backup-seeds [COUNT]", "Simulated backups and restores under faults, rollbacks and mistakes"),
+        script("shard-operator KELP [PART...]", "The commands around a split, and the way back to one group"),
         script("shard-seeds [COUNT]", "Simulated splits under faults, 33 shards, and their throughput"),
         script("shards KELP [--small]", "Real nodes grow from 3 to 12 under load and kills"),
         script("simulator [SEEDS]", "Determinism, all scenarios, and seeds that the commit chooses"),
