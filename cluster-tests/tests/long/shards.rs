@@ -37,7 +37,14 @@ fn prepare_node(kelp: &Kelp, printed: &str, id: u16) -> String {
         .filter(|line| line.contains(&bundle));
     let mut next = || commands.next().expect("each node has two commands");
     kelp.succeeds(&next().replace("authority", "c/certs"));
-    next().replace("/var/lib/kelp", &format!("data{id}"))
+    let start = next().replace("/var/lib/kelp", &format!("data{id}"));
+    // These replace the printed Redis ports, which the test has not reserved.
+    let free = free_ports(2);
+    format!(
+        "{start} --resp {} --resp-cluster {}",
+        address(free),
+        address(free + 1)
+    )
 }
 
 /// Starts a new node by the commands that `kelp shard split` has printed for it.

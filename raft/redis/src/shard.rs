@@ -25,7 +25,7 @@ pub use tables::SharedTable;
 pub use violation::{Cause, ShownKey, Violation};
 
 /// The only database that is divided into slots.
-const SHARDED_DATABASE: u8 = 0;
+pub(crate) const SHARDED_DATABASE: u8 = 0;
 
 /// Where the keys of a request are so far.
 #[derive(Clone, Debug, Default)]

@@ -10,7 +10,7 @@ use super::key_use::KeyUse;
 use super::{MissingRight, RuleError};
 use crate::arguments::{self, is};
 use crate::command::{Command, Group, Property};
-use crate::route::{ClientCommand, DirectCommand, NodeCommand, Route};
+use crate::route::{ClientCommand, ClusterCommand, DirectCommand, NodeCommand, Route};
 use crate::subscribers::Topic;
 use crate::table::Flag;
 use crate::{DATABASE_COUNT, Glob};
@@ -179,6 +179,8 @@ fn used_databases(call: ScopedCall<'_>) -> Vec<u8> {
     } else if is_tracking && from(3).iter().any(|option| is(option, "bcast")) {
         // Its messages name the changed keys of all databases.
         all()
+    } else if command.route == Route::Node(NodeCommand::Cluster(ClusterCommand::SlotStatistics)) {
+        vec![crate::shard::SHARDED_DATABASE]
     } else if matches!(command.key_use, KeyUse::All(_)) {
         let is_within_database =
             command.is(Property::ClearsDatabase) || command.group == Group::Cluster;

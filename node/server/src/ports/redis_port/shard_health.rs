@@ -6,6 +6,8 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use kelp_raft::{BusError, GroupId, NodeId, RELAY_FEATURES};
 use kelp_redis::Reply;
 use tokio::task::JoinSet;
@@ -111,13 +113,15 @@ pub(super) async fn follow(context: Arc<RedisContext>) {
 async fn follow_shard(context: Arc<RedisContext>, shard: GroupId) {
     let (mut last, mut served_at) = (None, Instant::now());
     loop {
+        // A silent node makes the answers of the others old.
+        let asked_at = Instant::now();
         let found = find_serving(&context, shard, last).await;
         last = found.map(|(node, _)| node);
         let known = &context.registry().shard_health.0;
         if let Some((_, health)) = found {
             served_at = Instant::now();
             lock(known).insert(shard, health);
-        } else if served_at.elapsed() >= GRACE || !lock(known).contains_key(&shard) {
+        } else if asked_at >= served_at + GRACE || !lock(known).contains_key(&shard) {
             lock(known).insert(shard, Health::Down);
         }
         sleep(PERIOD).await;
@@ -135,11 +139,18 @@ async fn find_serving(
     {
         return Some(found);
     }
-    let (state, mut calls) = (context.replica().raft.shard_state()?, Vec::new());
+    let (state, mut calls) = (
+        context.replica().raft.shard_state()?,
+        FuturesUnordered::new(),
+    );
     for node in state.map.shards.get(&shard)?.members.keys() {
         calls.extend((Some(*node) != last).then(|| ask(context, *node)));
     }
-    task::join_few(calls).await.into_iter().flatten().next()
+    loop {
+        if let Some(found) = calls.next().await? {
+            return Some(found);
+        }
+    }
 }
 
 /// `None` unless the node serves.

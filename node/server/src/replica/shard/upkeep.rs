@@ -135,8 +135,10 @@ impl Shards {
     /// A new node can have restarted with other options since the parent checked it.
     async fn check_ports(&self, child: GroupId, nodes: Vec<NodeId>) -> Result<(), Obstacle> {
         let parent = self.state().map.parent_of(child).unwrap_or(FIRST_SHARD);
-        let member = match self.find(parent, &|_| true).await {
-            // A commit needs only shard 0.
+        let of_parent = self.find(parent, &|_| true).await;
+        let is_of_parent = of_parent.is_some();
+        let member = match of_parent {
+            // A commit needs only shard 0. That may have more ports, so it cannot cause an abort.
             None if parent != FIRST_SHARD => self.find(FIRST_SHARD, &|_| true).await,
             found => found,
         };
@@ -147,7 +149,14 @@ impl Shards {
             .iter()
             .flatten()
             .find_map(|new| new.lack_of_ports(&member));
-        lack.map_or(Ok(()), |lack| Err(Obstacle::Abort(lack)))
+        match lack {
+            Some(lack) if is_of_parent => Err(Obstacle::Abort(lack)),
+            Some(lack) => Err(Obstacle::Wait(lack)),
+            None if reports.iter().any(Option::is_none) => {
+                Err(Obstacle::Wait("a new node does not answer".to_owned()))
+            }
+            None => Ok(()),
+        }
     }
 
     async fn abort(&self, child: GroupId, cause: String) {
