@@ -197,6 +197,11 @@ impl Command {
             || self.is(Property::SwapsDatabases)
     }
 
+    /// Whether `kelp.stage` executes it in steps that are each visible.
+    pub fn removes_in_steps(&self) -> bool {
+        self.extras.staged_removal.is_some()
+    }
+
     /// What it removes, if it is a pop.
     pub fn pop(&self) -> Option<Pop> {
         match self.route {

@@ -288,6 +288,7 @@ impl EntryApplier {
                 limits: self.limits,
                 // Restored below; not needed after an error.
                 sessions: std::mem::take(&mut self.sessions),
+                numbered: None,
                 next_revision: first_revision,
                 revision: first_revision,
                 changes,

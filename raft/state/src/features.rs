@@ -24,6 +24,7 @@
 //! | 15 | the opcode `slot_rule`, and the refusals under that rule (`docs/formats/entry.md`) |
 //! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
 //! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
+//! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
 
 use kelp_storage::SstableFormat;
 
@@ -89,6 +90,7 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         CommandOpcode::SLOT_RULE => SLOT_RULE_FEATURES,
         CommandOpcode::SHARD => SHARD_FEATURES,
         CommandOpcode::BEGIN_EPOCH => EPOCH_FEATURES,
+        CommandOpcode::CANCEL => RELAY_FEATURES,
         _ => FIRST,
     }
 }

@@ -37,6 +37,7 @@ fn names_keys(operation: &OperationRef<'_>) -> bool {
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
         | OperationRef::BeginEpoch { .. }
+        | OperationRef::Cancel { .. }
         | OperationRef::NoteMachine { .. } => false,
     }
 }
@@ -85,6 +86,7 @@ pub fn check_operation(rights: &Rights, operation: &OperationRef<'_>) -> Result<
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
         | OperationRef::BeginEpoch { .. }
+        | OperationRef::Cancel { .. }
         | OperationRef::NoteMachine { .. } => Ok(()),
     }
 }

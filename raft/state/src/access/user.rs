@@ -31,6 +31,8 @@ impl UserId {
     pub const ADMIN: Self = Self(1);
     /// `legacy`: client certificates of the cluster that no user names.
     pub const LEGACY: Self = Self(2);
+    /// No user: the owner of the sessions of relays.
+    pub(crate) const NODES: Self = Self(u32::MAX);
 
     /// Whether the user exists in every cluster.
     pub fn is_built_in(self) -> bool {

@@ -10,6 +10,7 @@ mod change;
 mod expiry;
 mod group;
 mod live_keys;
+mod numbered;
 mod once;
 mod pending;
 mod prefetch;
@@ -32,9 +33,9 @@ use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
 use crate::features::OWN_COMMANDS_FEATURES;
-use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by};
+use crate::features::{REDIS_FEATURES, RELAY_FEATURES, RELEASE_0_3_FEATURES, needed_by};
 use crate::model::{
-    CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
+    CommandHead, CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
     SubBatchOutcome, decode_replies,
 };
@@ -59,6 +60,8 @@ pub(super) struct Execution<'a> {
     /// The replicated limits.
     pub(super) limits: Limits,
     pub(super) sessions: Sessions,
+    /// Set while a command of a relay runs.
+    pub(super) numbered: Option<numbered::Numbered>,
     /// The revision of the next command.
     pub(super) next_revision: Revision,
     /// The revision of the command that is executed.
@@ -104,6 +107,12 @@ impl Execution<'_> {
             self.revision = Revision::new(first + position);
             let command = command.map_err(|_| ReplyStatus::Malformed);
             let reply = match command.and_then(|command| self.authenticate(&command)) {
+                Ok(command)
+                    if command.head.flags & CommandHead::NUMBERED != 0
+                        && self.features >= RELAY_FEATURES =>
+                {
+                    self.run_for_relay(sub_batch.id.node, command)?
+                }
                 Ok(command) => match command.head.identity {
                     Some(identity) => self.run_once(sub_batch.id.node, &command, identity)?,
                     None => self.run_command(sub_batch.id.node, &command)?,
@@ -234,6 +243,7 @@ impl Execution<'_> {
                 Ok(CommandReply::done(self.revision))
             }
             OperationRef::CloseSession { .. } => Ok(CommandReply::of(ReplyStatus::NotFound)),
+            OperationRef::Cancel { slot } => Ok(self.cancel(database, slot)),
             OperationRef::Announce { directory } => self.announce(node, directory),
             OperationRef::SetUnixOffset { millis } => Ok(self.set_unix_offset(millis)),
             OperationRef::SlotRule { change } => Ok(self.change_slot_rule(change)),
@@ -377,6 +387,7 @@ impl Execution<'_> {
             | OperationRef::SlotRule { .. }
             | OperationRef::Shard { .. }
             | OperationRef::BeginEpoch { .. }
+            | OperationRef::Cancel { .. }
             | OperationRef::NoteMachine { .. } => None,
         }
     }

@@ -336,6 +336,7 @@ impl ReferenceModel {
             OperationRef::Redis { .. }
             | OperationRef::HashAt { .. }
             | OperationRef::BeginEpoch { .. }
+            | OperationRef::Cancel { .. }
             | OperationRef::NoteMachine { .. } => CommandReply::done(revision),
             operation => self.change(database, &operation, revision),
         }

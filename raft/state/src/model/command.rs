@@ -77,6 +77,8 @@ opcodes! {
     OPEN_SESSION = 0x48, "open_session";
     /// Closes a client session.
     CLOSE_SESSION = 0x49, "close_session";
+    /// Uses up a number of a relay, and changes no key.
+    CANCEL = 0x4A, "cancel";
     /// Replaces the replicated limits.
     SET_LIMITS = 0x50, "set_limits";
     /// Raises the feature version once every node knows it.
@@ -147,6 +149,20 @@ pub struct CommandIdentity {
 }
 
 impl CommandHead {
+    /// The flag of a command whose session belongs to the nodes. No client can set it.
+    pub const NUMBERED: u8 = 0x20;
+
+    /// This head with the number of a relay, if there is one.
+    #[inline]
+    #[must_use]
+    pub const fn numbered(mut self, number: Option<CommandIdentity>) -> Self {
+        if number.is_some() {
+            self.flags |= Self::NUMBERED;
+            self.identity = number;
+        }
+        self
+    }
+
     /// A head without flags and session.
     pub const fn new(opcode: CommandOpcode, database: u8) -> Self {
         Self {
@@ -282,6 +298,12 @@ impl Command {
             flags: self.flags,
             identity: self.identity,
         }
+    }
+
+    /// See [`CommandHead::numbered`].
+    #[must_use]
+    pub fn numbered(self, number: Option<CommandIdentity>) -> Self {
+        Self::new(self.head().numbered(number), self.body)
     }
 
     /// Bytes of the encoded command.

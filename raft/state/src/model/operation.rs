@@ -177,6 +177,11 @@ pub enum Operation {
         /// Random bytes.
         random: [u8; 16],
     },
+    /// Uses up a number of a relay, and changes no key.
+    Cancel {
+        /// The slot of the command with that number, if it is in database 0.
+        slot: u16,
+    },
 }
 
 impl Operation {
@@ -248,6 +253,7 @@ impl Operation {
             Self::NoteMachine { clock } => OperationRef::NoteMachine { clock: *clock },
             Self::SlotRule { change } => OperationRef::SlotRule { change: *change },
             Self::Shard { command } => OperationRef::Shard { command },
+            Self::Cancel { slot } => OperationRef::Cancel { slot: *slot },
             Self::BeginEpoch { random } => OperationRef::BeginEpoch { random: *random },
         }
     }
@@ -336,6 +342,7 @@ impl Operation {
             OperationRef::SetUnixOffset { millis } => Self::SetUnixOffset { millis },
             OperationRef::NoteMachine { clock } => Self::NoteMachine { clock },
             OperationRef::SlotRule { change } => Self::SlotRule { change },
+            OperationRef::Cancel { slot } => Self::Cancel { slot },
             OperationRef::BeginEpoch { random } => Self::BeginEpoch { random },
             OperationRef::Shard { command } => Self::Shard {
                 command: shared(body, command),

@@ -36,6 +36,8 @@ pub enum ReplyStatus {
     Deferred = 9,
     /// This shard does not serve the command; nothing was executed. The value says what it needs.
     Moved = 10,
+    /// The relaying node has cancelled this number; nothing is executed under it.
+    Cancelled = 11,
     /// The body is not laid out as the opcode says.
     Malformed = 16,
     /// This version of the state machine does not execute the opcode.
@@ -59,7 +61,7 @@ pub enum ReplyStatus {
 }
 
 impl ReplyStatus {
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 22] = [
         Self::Ok,
         Self::NotFound,
         Self::ConditionFalse,
@@ -71,6 +73,7 @@ impl ReplyStatus {
         Self::TryAgain,
         Self::Deferred,
         Self::Moved,
+        Self::Cancelled,
         Self::Malformed,
         Self::UnknownOpcode,
         Self::UnknownFlags,

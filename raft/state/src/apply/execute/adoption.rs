@@ -49,7 +49,7 @@ impl Execution<'_> {
         let mut inherited = self.shards.iter().flat_map(|state| &state.inherited);
         let was_known = inherited
             .any(|bound| origin_of(*bound) == origin_of(session) && session <= *bound)
-            || Some(session) <= self.forgotten(&bound_key(session, self.user_id()))?;
+            || Some(session) <= self.forgotten(&bound_key(session, self.session_owner()))?;
         if was_known && !mutant!("adopt_any_session") {
             return Ok(None);
         }

@@ -57,10 +57,15 @@ impl Execution<'_> {
             return Ok(CommandReply::of(ReplyStatus::SequenceTooFar));
         }
         // A sequence number above the highest is new and needs no lookup.
-        if sequence <= record.highest
-            && !mutant!("session_command_twice")
-            && let Some(reply) = self.kept_reply(session, sequence)?
-        {
+        let kept = if sequence <= record.highest && !mutant!("session_command_twice") {
+            self.kept_reply(session, sequence)?
+        } else {
+            None
+        };
+        if self.numbered.is_some() {
+            return self.run_numbered(node, command, identity, record, kept);
+        }
+        if let Some(reply) = kept {
             return Ok(reply);
         }
         let reply = self.run_command(node, command)?;
@@ -91,13 +96,19 @@ impl Execution<'_> {
         }
         let record = SessionRecord::new(self.applied.position.index);
         self.sessions.put(session, record);
-        self.sessions.set_owner(session, self.user_id());
+        self.sessions.set_owner(session, self.session_owner());
         Ok(record)
     }
 
     /// Whether the session is of the current user. Any other could read its kept replies.
     pub(super) fn owns(&self, session: SessionId) -> bool {
-        self.sessions.belongs_to(session, self.user_id())
+        self.sessions.belongs_to(session, self.session_owner())
+    }
+
+    /// The owner of the sessions that the current command opens and uses.
+    pub(super) fn session_owner(&self) -> UserId {
+        self.numbered
+            .map_or_else(|| self.user_id(), |_| UserId::NODES)
     }
 
     pub(super) fn user_id(&self) -> UserId {
@@ -145,7 +156,6 @@ impl Execution<'_> {
         reply: &CommandReply,
     ) {
         let long = long_bytes(reply);
-        let mut kept = BytesMut::new();
         if reply.value.len() > SESSION_REPLY_BYTES_MAX
             || record.long_bytes + long > SESSION_LONG_BYTES_MAX
         {
@@ -153,11 +163,16 @@ impl Execution<'_> {
                 revision: reply.revision,
                 ..CommandReply::of(ReplyStatus::ExecutedForgotten)
             };
-            encode_replies(&[forgotten], &mut kept);
+            self.store_reply(session, sequence, &forgotten);
         } else {
             record.long_bytes += long;
-            encode_replies(std::slice::from_ref(reply), &mut kept);
+            self.store_reply(session, sequence, reply);
         }
+    }
+
+    pub(super) fn store_reply(&mut self, session: SessionId, sequence: u64, reply: &CommandReply) {
+        let mut kept = BytesMut::new();
+        encode_replies(std::slice::from_ref(reply), &mut kept);
         self.batch.put(reply_key(session, sequence), kept.freeze());
     }
 

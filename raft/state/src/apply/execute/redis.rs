@@ -22,6 +22,7 @@ use kelp_seams::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Execution;
+use super::numbered::Numbered;
 use super::pending::{BatchPrefixes, PendingStore, SortedBatch};
 use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
@@ -155,6 +156,9 @@ impl Execution<'_> {
         let Some(request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
+        if let Some(numbered) = &mut self.numbered {
+            *numbered = Numbered::of(&request);
+        }
         let reply = match self.slots.rule.check_at(self.now().clock) {
             None => self.run_request(node, database, &request, None),
             Some(slots) => self.run_within_slots(node, database, &request, slots),
@@ -224,7 +228,7 @@ impl Execution<'_> {
             let context = context.of_user(user_id).with_slot_check(slots);
             context.execute_as(request, rights)
         })?;
-        let mut value = self.redis.buffers.encode(&outcome.reply, request.version);
+        let value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {
             self.work += self.bytes_held_since(first_change, first_event) + value.len();
         }
@@ -242,6 +246,23 @@ impl Execution<'_> {
                 }
             }
         }
+        let value = self.shorten_reply(node, value);
+        let status = match outcome.blocked {
+            Some(_) => ReplyStatus::NotFound,
+            None if outcome.denial.is_some() => ReplyStatus::Forbidden,
+            None if outcome.is_over_budget => ReplyStatus::TransactionTooLarge,
+            None => ReplyStatus::Ok,
+        };
+        Ok(CommandReply {
+            status,
+            revision: self.revision,
+            value,
+        })
+    }
+
+    /// Replaces a long reply by its digest.
+    #[inline]
+    pub(super) fn shorten_reply(&mut self, node: NodeId, mut value: Bytes) -> Bytes {
         self.redis.reply_bytes += value.len();
         let bytes_max = if self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX {
             SHORT_REPLY_BYTES
@@ -255,17 +276,7 @@ impl Execution<'_> {
             effects.work += 4 * whole.len() as u64;
             effects.large_replies.push((node, self.revision, whole));
         }
-        let status = match outcome.blocked {
-            Some(_) => ReplyStatus::NotFound,
-            None if outcome.denial.is_some() => ReplyStatus::Forbidden,
-            None if outcome.is_over_budget => ReplyStatus::TransactionTooLarge,
-            None => ReplyStatus::Ok,
-        };
-        Ok(CommandReply {
-            status,
-            revision: self.revision,
-            value,
-        })
+        value
     }
 
     /// What the request that has just run holds until the end of the entry, besides its reply. Its

@@ -1,6 +1,7 @@
 //! A split in the logs of its parent and its child. The key `a` goes to the child, and `b` stays.
 
 mod adoption;
+mod numbered;
 mod rejoin;
 
 use kelp_redis::Reply;

@@ -147,6 +147,11 @@ pub enum OperationRef<'a> {
         /// Random bytes.
         random: [u8; 16],
     },
+    /// Uses up a number of a relay, and changes no key.
+    Cancel {
+        /// The slot of the command with that number, if it is in database 0.
+        slot: u16,
+    },
 }
 
 impl<'a> OperationRef<'a> {

@@ -49,6 +49,7 @@ impl<'a> OperationRef<'a> {
             Self::NoteMachine { .. } => CommandOpcode::NOTE_MACHINE,
             Self::SlotRule { .. } => CommandOpcode::SLOT_RULE,
             Self::BeginEpoch { .. } => CommandOpcode::BEGIN_EPOCH,
+            Self::Cancel { .. } => CommandOpcode::CANCEL,
             Self::Shard { .. } => CommandOpcode::SHARD,
         }
     }
@@ -105,6 +106,7 @@ impl<'a> OperationRef<'a> {
             Self::NoteMachine { .. } => MachineClock::BYTES,
             Self::SlotRule { .. } => RuleChange::BYTES,
             Self::BeginEpoch { random } => random.len(),
+            Self::Cancel { .. } => size_of::<u16>(),
         };
         self.expiry().encoded_bytes() + body_bytes
     }
@@ -173,13 +175,15 @@ impl<'a> OperationRef<'a> {
             Self::NoteMachine { clock } => clock.encode_into(out),
             Self::SlotRule { change } => change.encode_into(out),
             Self::BeginEpoch { random } => out.put_slice(random),
+            Self::Cancel { slot } => out.put_u16(*slot),
         }
     }
 
     /// Decodes a command's body. Key and value sizes are not checked: their limits are replicated.
-    /// A credential is skipped.
+    /// A credential and the flag of a relay are skipped.
     pub fn decode(command: &CommandRef<'a>) -> Result<Self, OperationError> {
-        let (_, command) = Credential::detach(command).ok_or(OperationError::Body)?;
+        let (_, mut command) = Credential::detach(command).ok_or(OperationError::Body)?;
+        command.head.flags &= !CommandHead::NUMBERED;
         Self::decode_bare(&command)
     }
 
@@ -227,6 +231,9 @@ impl<'a> OperationRef<'a> {
             CommandOpcode::OPEN_SESSION => return Err(OperationError::Body),
             CommandOpcode::CLOSE_SESSION => Self::CloseSession {
                 session: SessionId::new(u64::from_be_bytes(exactly(body)?)),
+            },
+            CommandOpcode::CANCEL => Self::Cancel {
+                slot: u16::from_be_bytes(exactly(body)?),
             },
             CommandOpcode::ANNOUNCE => Self::Announce {
                 directory: DatabaseId::from_bytes(exactly(body)?),
