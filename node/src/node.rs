@@ -8,7 +8,7 @@ use kelp_server::http::ReadinessSource;
 #[doc(inline)]
 pub use kelp_server::node::{
     Endpoint, EntryLimits, NodeAddresses, NodeEnd, NodeExtras, NodeLimits, NodeNetwork,
-    NodeOptions, Port, RedisListener, Refusal, ReplicaWatcher, RespOutage, StartError,
+    NodeOptions, Port, RedisListener, Refusal, ReplicaWatcher, RespOrder, RespOutage, StartError,
     TelemetryMode, database_options, resident_memory,
 };
 use kelp_storage::{Damage, Database, Seams};

@@ -8,7 +8,7 @@ use kelp_raft::{Boot, NodeId};
 use kelp_seams::ManualClock;
 
 use crate::access::{UserEdit, read_any_lookup};
-use crate::ports::redis_port::Registry;
+use crate::ports::redis_port::{Preamble, Registry};
 use crate::ports::relay;
 use crate::ports::services::administration::AccessRequest;
 use crate::replica::{certificates, rollback, shard};
@@ -28,6 +28,7 @@ pub fn certificates(bytes: &Bytes) {
     certificates::read_any(bytes);
     shard::decode_all(bytes);
     relay::decode_all(bytes);
+    let _any = Preamble::decode(bytes);
 }
 
 /// Parses the words of `bytes` as the rules of a user, and as a message about users.

@@ -56,7 +56,7 @@ use self::core::Core;
 use vital::VitalTasks;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
-pub use crate::ports::redis_port::{Endpoint, RedisListener, RespOutage};
+pub use crate::ports::redis_port::{Endpoint, RedisListener, RespOrder, RespOutage};
 #[doc(hidden)]
 pub use crate::replica::backups::BackupSchedule;
 pub use crate::replica::discovery::Refusal;
@@ -138,6 +138,8 @@ pub struct NodeExtras {
     pub sentinel_names: Vec<String>,
     /// What Redis clients see while the cluster stalls.
     pub resp_outage: RespOutage,
+    /// The order of a Redis client's commands for different shards.
+    pub resp_order: RespOrder,
     /// Turns authentication on unless the cluster has ever done so, and is closed until then.
     pub is_auth_required: bool,
     /// Keeps the feature version that the cluster has, until an operator finishes the upgrade.

@@ -219,6 +219,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "resp-order",
+        value: "SCOPE",
+        help: "Where a Redis pipeline keeps its order with several shards: connection (all of it) or \
+               slot (the shards work side by side, which is much faster)",
+        default: Some("connection"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "insecure",
         value: "BOOL",
         help: "Allow plaintext on addresses that other hosts can reach; without a login until \

@@ -11,7 +11,7 @@ use kelp_raft::{KnownFeatures, SyncMode};
 use super::layers::Merged;
 use super::members::MemberSettings;
 use super::memory;
-use crate::node::{RespOutage, TelemetryMode};
+use crate::node::{RespOrder, RespOutage, TelemetryMode};
 use crate::observe::logs::LogFormat;
 use crate::security::tls::CertificateFiles;
 pub use backups::{BackupSettings, parse_backup_keep};
@@ -110,6 +110,8 @@ pub struct StartSettings {
     pub holds_upgrade: bool,
     /// What Redis clients see while the cluster stalls.
     pub resp_outage: RespOutage,
+    /// The order of a Redis client's commands for different shards.
+    pub resp_order: RespOrder,
     /// The sync mode at the start.
     pub sync: SyncMode,
     /// The number of worker threads; `None` derives it from the cores.
@@ -143,6 +145,11 @@ const SNAPSHOT_RATE_MIN: u64 = 1 << 20;
 const OUTAGE_MODES: [(&str, RespOutage); 2] = [
     ("errors", RespOutage::Errors),
     ("reconnect", RespOutage::Reconnect),
+];
+
+const ORDERS: [(&str, RespOrder); 2] = [
+    ("connection", RespOrder::Connection),
+    ("slot", RespOrder::Slot),
 ];
 const TELEMETRY_MODES: [(&str, TelemetryMode); 3] = [
     ("off", TelemetryMode::Off),
@@ -185,6 +192,7 @@ impl StartSettings {
             .then(|| values.address("resp"));
         let resp_cluster = values.address("resp-cluster");
         let resp_outage = values.choice("resp-outage", &OUTAGE_MODES);
+        let resp_order = values.choice("resp-order", &ORDERS);
         let name = values.name();
         let members = values.members();
         let has_join = values.text("join").is_some();
@@ -242,6 +250,7 @@ impl StartSettings {
             features: features?,
             holds_upgrade: holds_upgrade?,
             resp_outage: resp_outage?,
+            resp_order: resp_order?,
             sync: sync?,
             workers,
             certificates: certificates?,

@@ -344,6 +344,7 @@ impl Core {
             client: (self.client, options.client_tls),
             resp: resp.into_iter().flatten().collect(),
             sentinel_names: extras.sentinel_names,
+            order: extras.resp_order,
             outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
             services,
             database: self.database.clone(),

@@ -22,6 +22,11 @@ pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
 /// What precedes the reason when EXEC itself is refused.
 const DISCARDED: &[u8] = b"EXECABORT Transaction discarded because of: ";
 
+/// In a numbered round of the relay, it replaces the `-` of an error that the port has made.
+pub(crate) const PORT_ERROR: u8 = b'!';
+
+const EXPIRED_SESSION: &str = "the shard has forgotten the session of the relay; not executed";
+
 const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 
 /// The causes of errors without an effect of their own. The first match decides, and any other
@@ -134,6 +139,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn expired_session() -> Self {
+        Self::unavailable(EXPIRED_SESSION)
+    }
+
     pub(crate) fn malformed_message() -> Self {
         Self::with_status(
             Status::Unsupported,
@@ -197,6 +206,10 @@ impl Failure {
     /// Whether the client cannot tell what its request has done.
     pub(crate) fn is_in_doubt(&self) -> bool {
         matches!(self.effect, Effect::Unknown | Effect::Executed)
+    }
+
+    pub(crate) fn is_expired_session(&self) -> bool {
+        self.reason() == EXPIRED_SESSION
     }
 
     /// Whether it is over a limit, so that smaller steps may succeed.

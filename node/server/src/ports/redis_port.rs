@@ -96,6 +96,8 @@ pub use outage::RespOutage;
 pub(crate) use part::serve_parts;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
+pub(crate) use relay::preamble::Preamble;
+pub use run::relay::lanes::RespOrder;
 
 use answer::FULL;
 use listener::{PORT, PortMode, ServerKind};
@@ -108,7 +110,7 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 /// Maximum concurrent rejections. Further connections are closed without a message.
 const REJECTING_COUNT_MAX: usize = 64;
 
-/// How long a stopping node waits until its closed subscribers no longer count: several commits.
+/// How long a stopping node waits for the end of its sessions, and for that of its subscribers: several commits.
 const UNCOUNT_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// The compiled scripts that a thread keeps at most.
@@ -152,6 +154,7 @@ pub(crate) struct RedisContext {
     put_backs: pops::PutBacks,
     /// The names that SENTINEL MASTERS lists.
     pub(crate) master_names: Vec<String>,
+    pub(crate) order: RespOrder,
 }
 
 /// The parts needed to work with the other nodes.
@@ -193,6 +196,7 @@ impl RedisContext {
             outage,
             put_backs: pops::PutBacks::default(),
             master_names: Vec::new(),
+            order: RespOrder::default(),
             started: port.clock.monotonic(),
             port,
             database,
@@ -267,6 +271,11 @@ pub(crate) async fn run(
     services.spawn(task::boxed(publish::expire_gaps(Arc::clone(&context))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
+    let (port, outbound) = (&context.port, &context.services.relay);
+    services.spawn(task::boxed(super::relay::close_unused(
+        Arc::clone(port),
+        Arc::clone(outbound),
+    )));
     services.spawn(task::boxed(slot_use::find_idle_caches(Arc::clone(
         &context,
     ))));
@@ -293,6 +302,8 @@ pub(crate) async fn run(
         _ = join(task::join_few(ports), serve_relayed(Arc::clone(&context), stop.clone())) => {}
     }
     context.put_backs.finish().await;
+    let closed = super::relay::close_idle(port, outbound, Duration::ZERO);
+    let _closed_or_left_to_eviction = tokio::time::timeout(UNCOUNT_TIME_MAX, closed).await;
     if let Some(logged) = context.subscriptions_logged() {
         let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     }
@@ -305,8 +316,10 @@ async fn serve_relayed(context: Arc<RedisContext>, stop: watch::Receiver<bool>) 
     let outbound = Arc::clone(&context.services.relay);
     let serve = move |accepted: super::relay::Accepted| {
         let (context, origin) = (Arc::clone(&context), accepted.origin);
+        let signals = accepted.signals();
         task::boxed(
-            accepted.serve(move |gate, slot| Session::of_relay(context, origin, gate, slot)),
+            accepted
+                .serve(move |gate, slot| Session::of_relay(context, origin, signals, gate, slot)),
         )
     };
     super::relay::accept(

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use kelp_admin::config::quantity::parse_bytes;
-use kelp_server::node::{Node, RedisListener, RespOutage};
+use kelp_server::node::{Node, RedisListener, RespOrder, RespOutage};
 use kelp_server::testing::local::{LocalCluster, LocalExecutor, LocalNode, VirtualClock, address};
 use kelp_server::tls::PortTls;
 use kelp_storage::testing::{Hook, HookedFs};
@@ -109,6 +109,7 @@ fn configure(node: &mut LocalNode, option: &str) {
     let id = options.node.get();
     match option.split_once('=').expect("an option has a value") {
         ("resp_outage", "reconnect") => extras.resp_outage = RespOutage::Reconnect,
+        ("resp_order", "slot") => extras.resp_order = RespOrder::Slot,
         ("upgrade", "hold") => extras.holds_upgrade = true,
         ("features", newest) => options.features.newest = newest.parse().unwrap(),
         ("memory", size) => extras.memory_bytes = Some(parse_bytes(size).unwrap()),

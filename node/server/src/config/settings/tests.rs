@@ -57,6 +57,13 @@ fn the_outage_mode_is_errors_unless_it_is_set() {
     assert_eq!(mode(&[("resp-outage", "reconnect")]), RespOutage::Reconnect);
     let problem = "resp-outage: 'wait' is neither errors nor reconnect";
     check_problem(&[("resp-outage", "wait")], problem);
+    let order = |given: &[_]| process(given).unwrap().resp_order;
+    assert_eq!(order(&[]), RespOrder::Connection);
+    assert_eq!(order(&[("resp-order", "slot")]), RespOrder::Slot);
+    check_problem(
+        &[("resp-order", "key")],
+        "resp-order: 'key' is neither connection nor slot",
+    );
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
 use crate::ports::redis_port::{self, Outage, RedisContext, RedisListener, RedisPeers, Registry};
+use crate::ports::relay::serve_log;
 use crate::ports::services::Services;
 use crate::security::tls::PortTls;
 
@@ -20,6 +21,7 @@ pub(crate) struct ClientPorts {
     /// The Redis ports that are enabled. INFO shows the first.
     pub(crate) resp: Vec<RedisListener>,
     pub(crate) sentinel_names: Vec<String>,
+    pub(crate) order: redis_port::RespOrder,
     pub(crate) outage: Outage,
     pub(crate) services: Arc<Services>,
     pub(crate) database: Database,
@@ -41,8 +43,11 @@ impl ClientPorts {
             stop.clone(),
         );
         let relayed = client_port::serve_relayed(Arc::clone(&self.services), stop.clone());
+        let Services { port, relay, .. } = &*self.services;
+        let log = serve_log(Arc::clone(port), Arc::clone(relay), stop.clone());
         let mut ports = vec![
             vitals.spawn("parts", queries),
+            vitals.spawn("relayed log", log),
             vitals.spawn("relayed clients", relayed),
         ];
         let listeners = self.resp;
@@ -63,6 +68,7 @@ impl ClientPorts {
                 self.outage,
             );
             context.master_names = self.sentinel_names;
+            context.order = self.order;
             let port = redis_port::run(listeners, Arc::new(context), stop.clone());
             ports.push(vitals.spawn("redis port", port));
         }

@@ -89,6 +89,7 @@ pub(super) fn apply_failure(reply: &CommandReply) -> Option<Failure> {
     Some(match reply.status {
         ReplyStatus::Ok | ReplyStatus::NotFound | ReplyStatus::ConditionFalse => return None,
         ReplyStatus::ExecutedForgotten => Failure::executed(FORGOTTEN),
+        ReplyStatus::SessionExpired => Failure::expired_session(),
         ReplyStatus::WrongType => kelp_redis::Error::wrong_type().into(),
         ReplyStatus::NotANumber => kelp_redis::Error::not_integer().into(),
         ReplyStatus::OutOfRange => Failure::of("ERR increment or decrement would overflow"),

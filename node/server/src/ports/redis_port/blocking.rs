@@ -8,14 +8,16 @@
 //! The dispatcher runs a key's waiters on a view, oldest first, each seeing the pops before it. It
 //! proposes those that got something. One that comes back empty keeps its place.
 
+mod permits;
 mod queues;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kelp_raft::shard::Served;
-use kelp_raft::{StateError, StateView};
+use kelp_raft::{LogIndex, StateError, StateView};
 use kelp_redis::Reply;
 use kelp_redis::command::Command;
 use tokio::sync::oneshot;
@@ -31,6 +33,7 @@ use super::timeouts::REPLY_TIME_MAX;
 use super::watches::Key;
 use crate::access::Access;
 use crate::ports::failure::{Failure, Result};
+pub(super) use permits::Permits;
 pub(super) use queues::WaitQueues;
 use queues::Waiter;
 
@@ -39,6 +42,7 @@ pub(super) async fn wait_for_element(
     context: &RedisContext,
     client: &Arc<Client>,
     call: &Arc<Call>,
+    permits: Option<Arc<Permits>>,
     interrupt: oneshot::Receiver<Interrupt>,
 ) -> Result<Option<Executed>> {
     let (queues, started) = (&context.registry().waiting, Instant::now());
@@ -65,16 +69,43 @@ pub(super) async fn wait_for_element(
             None => return Ok(Some(call.answered(&outcome.reply))),
         }
     };
-    let end = started + blocked.timeout.unwrap_or(WAIT_MAX).min(WAIT_MAX);
-    let (id, mut served) = queues.join(client, call, blocked);
+    let elapsed = permits.as_ref().map(|own| own.waited).unwrap_or_default();
+    let end = started
+        + blocked
+            .timeout
+            .map_or(WAIT_MAX, |time| time.saturating_sub(elapsed))
+            .min(WAIT_MAX);
+    let (waiter, served) = queues.join(client, call, blocked, permits);
     client.details().is_blocked = true;
+    let wait = wait_in_queue(context, &waiter, served, interrupt, end, timed_out);
+    let Some(permits) = &waiter.permits else {
+        return wait.await;
+    };
+    let wake = || queues.wake(&waiter);
+    tokio::select! {
+        biased;
+        result = wait => result,
+        never = permits.receive(&wake) => match never {},
+    }
+}
+
+/// `timed_out` is the reply at `end`, if the waiter has seen its keys empty.
+async fn wait_in_queue(
+    context: &RedisContext,
+    waiter: &Waiter,
+    mut served: oneshot::Receiver<Result<Executed>>,
+    interrupt: oneshot::Receiver<Interrupt>,
+    end: Instant,
+    timed_out: Option<Reply>,
+) -> Result<Option<Executed>> {
+    let Waiter { client, call, .. } = waiter;
     let ending = tokio::select! {
         biased;
         Ok(result) = &mut served => return result.map(Some),
         ending = interrupt => ending.ok(),
         () = tokio::time::sleep_until(end) => Some(Interrupt::Timeout),
     };
-    queues.leave(id);
+    context.registry().waiting.leave(waiter.id);
     match (served.await, ending, timed_out) {
         (Ok(result), ..) => result.map(Some),
         (_, None, _) => Ok(None),
@@ -84,7 +115,12 @@ pub(super) async fn wait_for_element(
         // It never saw the keys empty, so it may not say that they were.
         (_, Some(ending), None) => {
             ending.into_result()?;
-            let executed = context.execute_for(call, purpose(call, client)).await;
+            // Without a number, the relaying node sends it again.
+            let Some(last) = waiter.next_try().await else {
+                return Ok(None);
+            };
+            let last = Arc::new(last.into_owned());
+            let executed = context.execute_for(&last, purpose(call, client)).await;
             executed.map(Some)
         }
     }
@@ -119,28 +155,14 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
                 }
                 Vec::new()
             });
-        let context = &context;
-        let serve = |(waiter, reply): (Arc<Waiter>, Option<Reply>)| async move {
-            // If it takes nothing, the next waiter may.
-            queues.wake(&waiter);
-            queues.claim(waiter.id).then_some(())?;
-            let purpose = purpose(&waiter.call, &waiter.client);
-            let result = match reply {
-                Some(reply) => answer_reserved(context, &waiter.call, &reply).await,
-                None => context.propose_for(&waiter.call, purpose).await,
-            };
-            let (position, is_blocked) = result
-                .as_ref()
-                .map_or((None, false), |done| (done.position, done.is_blocked));
-            queues.release(waiter.id, (!is_blocked).then_some(result));
-            position
-        };
-        if let Some((last, _)) = join_all(admitted.into_iter().map(serve))
-            .await
-            .into_iter()
-            .flatten()
-            .max()
-        {
+        // All numbers first, so that the pops reach the log in the order of their waiters.
+        let tries = join_all(admitted.iter().map(next_try)).await;
+        let served = admitted
+            .iter()
+            .zip(tries)
+            .map(|(admitted, call)| serve(&context, admitted, call));
+        let served: Vec<_> = served.collect();
+        if let Some(last) = join_all(served).await.into_iter().flatten().max() {
             // A view without these pops would only cause more pops that come back empty.
             let _applied_or_late = raft.wait_applied(last, REPLY_TIME_MAX).await;
         }
@@ -149,6 +171,41 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
 
 /// A waiter that would not block, with its reply if it needs no write.
 type Admitted = (Arc<Waiter>, Option<Reply>);
+
+async fn next_try((waiter, reply): &Admitted) -> Option<Cow<'_, Call>> {
+    match reply {
+        Some(_) => Some(Cow::Borrowed(&waiter.call)),
+        None => waiter.next_try().await,
+    }
+}
+
+/// Returns the index of its write.
+async fn serve(
+    context: &RedisContext,
+    (waiter, reply): &Admitted,
+    call: Option<Cow<'_, Call>>,
+) -> Option<LogIndex> {
+    let queues = &context.registry().waiting;
+    // If it takes nothing, the next waiter may.
+    queues.wake(waiter);
+    let call = call.filter(|_| queues.claim(waiter.id))?;
+    let result = match reply {
+        Some(reply) => answer_reserved(context, &call, reply).await,
+        None => {
+            context
+                .propose_for(&call, purpose(&call, &waiter.client))
+                .await
+        }
+    };
+    let (position, is_blocked) = result
+        .as_ref()
+        .map_or((None, false), |done| (done.position, done.is_blocked));
+    if is_blocked {
+        waiter.end_try();
+    }
+    queues.release(waiter.id, (!is_blocked).then_some(result));
+    Some(position?.0)
+}
 
 fn admit(
     view: &StateView,
@@ -163,7 +220,9 @@ fn admit(
     for ((database, key), waiters) in changed {
         if served.is_some_and(|served| served.is_foreign(database, &key)) {
             // Apply refuses them, and that redirects them.
-            let new = waiters.into_iter().filter(|waiter| tried.insert(waiter.id));
+            let new = waiters
+                .into_iter()
+                .filter(|waiter| tried.insert(waiter.id) && !waiter.is_away());
             admitted.extend(new.map(|waiter| (waiter, None)));
             continue;
         }
@@ -172,7 +231,10 @@ fn admit(
             let has_type = found
                 .as_ref()
                 .is_some_and(|value| value.kind == waiter.blocked.kind);
-            if !(has_type || waiter.blocked.wakes_on_removal) || !tried.insert(waiter.id) {
+            if !(has_type || waiter.blocked.wakes_on_removal)
+                || !tried.insert(waiter.id)
+                || waiter.is_away()
+            {
                 continue;
             }
             let Some(user) = access.user_of(&table, &waiter.call.credential) else {

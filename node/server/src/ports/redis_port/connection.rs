@@ -22,6 +22,8 @@ use super::node::NodeCall;
 use super::node::clients::{Addresses, Client, Interrupt};
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
+use super::pops::PutBacks;
+use super::relay::preamble::Numbers;
 use super::replies::Replies;
 use super::state::{SentScripts, Transaction};
 use crate::observe::RequestKind;
@@ -29,7 +31,7 @@ use crate::ports::connections::SMALL_REQUEST_BYTES;
 use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::relay::Origin;
+use crate::ports::relay::{Origin, Signals};
 
 use login::Login;
 use recipient::Recipient;
@@ -50,6 +52,9 @@ pub(super) struct Connection {
     pub(super) kind: ServerKind,
     /// How many relays its input has passed.
     pub(super) hops: u8,
+    /// These two are set by the last of those relays.
+    pub(super) signals: Option<Signals>,
+    pub(super) numbers: Option<Box<Numbers>>,
     pub(super) input: Input,
     pub(super) version: RespVersion,
     pub(super) database: u8,
@@ -57,6 +62,8 @@ pub(super) struct Connection {
     pub(super) recipient: Recipient,
     pub(super) transaction: Transaction,
     pub(super) scripts: SentScripts,
+    /// Set by its first pop in another shard.
+    pub(super) relayed_pops: Option<PutBacks>,
     /// The command that blocks.
     pub(super) blocked: Option<Arc<Call>>,
     /// Dropping it cancels the command that waits for the end of CLIENT PAUSE.
@@ -89,6 +96,8 @@ impl Connection {
         let connection = Self {
             kind: mode.kind,
             hops: 0,
+            signals: None,
+            numbers: None,
             input: Input::Open,
             version: RespVersion::default(),
             database: 0,
@@ -96,6 +105,7 @@ impl Connection {
             recipient: Recipient::new(&context, &client, mode.kind == ServerKind::Sentinel),
             transaction: Transaction::default(),
             scripts: SentScripts::default(),
+            relayed_pops: None,
             blocked: None,
             paused: None,
             client,
@@ -117,6 +127,7 @@ impl Connection {
             tracking: &self.recipient.tracking,
             rights: self.login.gate.user().map(|user| &*user.rights),
             passed,
+            is_numbered: self.numbers.is_some(),
         }
     }
 
@@ -158,11 +169,13 @@ impl Connection {
         }
     }
 
+    /// The call of the newest command, which has its slot.
     pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
         request.is_disk_full = self.context.port.disk_space.refusal().is_some();
         Arc::new(Call {
             database: self.database,
             request,
+            number: self.numbers.as_ref().map(|own| own.of(own.slot)),
             credential: self.login.gate.actor().credential,
         })
     }

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::shard::Coverage;
 use kelp_raft::{
-    COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, Raft, ReplyStatus, Revision, StateError,
-    StateView, VALUE_BYTES_MAX, command_bytes_max,
+    COMMAND_HEAD_BYTES_MAX, CommandIdentity, LogIndex, Operation, Raft, ReplyStatus, Revision,
+    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
@@ -51,6 +51,8 @@ pub(super) struct Call {
     pub(super) database: u8,
     pub(super) request: Request,
     pub(super) credential: Credential,
+    /// From a relaying node, which then also owns what the call pops.
+    pub(super) number: Option<CommandIdentity>,
 }
 
 /// An encoded reply, from the log or from a view.
@@ -79,6 +81,13 @@ impl Call {
         let arguments: usize = self.request.commands.iter().map(Vec::len).sum();
         let seconds = (body.len() >> 20) + arguments / 4_000;
         Ok((body, REPLY_TIME_MAX + Duration::from_secs(seconds as u64)))
+    }
+
+    /// Like `encode`, with the whole command.
+    pub(super) fn command(&self, raft: &Raft) -> Result<(kelp_raft::Command, Duration)> {
+        let (request, time_max) = self.encode(raft)?;
+        let command = Operation::Redis { request }.command(self.database);
+        Ok((command.numbered(self.number), time_max))
     }
 
     /// Runs it on an empty state.

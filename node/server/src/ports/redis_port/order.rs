@@ -45,6 +45,8 @@ pub(super) enum Turn {
 pub(super) enum RunKey {
     /// They form a batch for one shard, which is sent when all earlier commands are answered.
     Shard(Owner),
+    /// They form a batch for each shard. Commands of this shard run between them.
+    Lanes,
     /// They are equal, and may block.
     Copies,
 }
@@ -97,11 +99,19 @@ impl<S> Order<S> {
     #[inline]
     pub(super) fn admits(&mut self, turn: Turn, slots: &ReplyOrder) -> bool {
         assert!(!self.is_exclusive(), "an earlier command holds the input");
-        let waits = self.has_batch(slots) && turn != Turn::With(self.run_key);
+        let waits = self
+            .open_batch(slots)
+            .is_some_and(|key| turn != Turn::With(key));
         if waits {
             self.held_until = self.held_until.max(self.run.end);
         }
         !waits
+    }
+
+    /// Like `admits`, for a command that waits for the replies below `slot`.
+    pub(super) fn admits_after(&mut self, slot: u64, slots: &ReplyOrder) -> bool {
+        self.held_until = self.held_until.max(slot);
+        slot <= slots.next_reply()
     }
 
     /// Like `admits`, for a login: the earlier commands belong to the former user.
@@ -219,9 +229,11 @@ impl<S> Order<S> {
         self.waiting.shrink_to_fit();
     }
 
+    /// The key of a run for other shards that lacks a reply.
     #[inline]
-    fn has_batch(&self, slots: &ReplyOrder) -> bool {
-        slots.next_reply() < self.run.end && matches!(self.run_key, RunKey::Shard(_))
+    pub(super) fn open_batch(&self, slots: &ReplyOrder) -> Option<RunKey> {
+        (slots.next_reply() < self.run.end && !matches!(self.run_key, RunKey::Copies))
+            .then_some(self.run_key)
     }
 
     fn join_run(&mut self, slot: u64, key: RunKey, slots: &ReplyOrder) {

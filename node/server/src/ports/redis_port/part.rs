@@ -275,6 +275,7 @@ impl Part<'_> {
         let (request, time_max) = call.encode(&replica.raft)?;
         let mut command = Operation::Redis { request }.command(call.database);
         command.identity = self.query.identity;
+        let command = command.numbered(self.query.identity.filter(|_| self.query.is_numbered));
         let error = |status, what: &str| {
             Failure::with_status(status, format!("shard {} {what}", replica.group))
         };
@@ -386,6 +387,7 @@ impl Part<'_> {
             database: self.query.database,
             request,
             credential: self.origin.credential,
+            number: None,
         }
     }
 

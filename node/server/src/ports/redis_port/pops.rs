@@ -19,12 +19,14 @@ use std::time::Duration;
 use super::RedisContext;
 use super::node::clients::Client;
 use super::outage::CHECK_INTERVAL;
-pub(super) use put_back::{Abandoned, Popped, PutBack, PutBacks};
+pub(super) use put_back::{
+    Abandoned, Hold, Popped, PutBack, PutBacks, RETRY_TIME_MAX, warn_of_loss,
+};
 pub(super) use undelivered::Undelivered;
 
 /// Without a leader for this long, a client that waits for a pop is closed, so that it moves to
 /// another node. An election takes under a second.
-const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
+pub(super) const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Whether the clients that wait for a pop must be closed.
 pub(super) fn is_isolated(context: &RedisContext) -> bool {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_raft::shard::SharedTable;
 use kelp_raft::{
-    Command, CommandReply, LogIndex, Operation, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
+    Command, CommandReply, LogIndex, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
 };
 use kelp_seams::Monotonic;
 
@@ -59,8 +59,7 @@ impl RedisContext {
         {
             return Err(needs_upgrade(REDIS_FEATURES, false));
         }
-        let (request, time_max) = call.encode(&replica.raft)?;
-        let command = Operation::Redis { request }.command(call.database);
+        let (command, time_max) = call.command(&replica.raft)?;
         if let Some(table) = SharedTable::changed_in(&call.request) {
             if replica.raft.slot_guard().served().is_none() {
                 // A node that has just joined may not have applied the first split yet.

@@ -39,7 +39,7 @@ use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::relay::Origin;
+use crate::ports::relay::{Origin, Signals};
 
 use sizes::Oversized;
 
@@ -109,6 +109,7 @@ impl ProtocolSession for Session {
     #[inline]
     fn input_begins(&mut self) {
         self.parts.end_failed_pipeline();
+        self.runners.relay.input_begins(&self.parts);
     }
 
     fn is_greeted(&self) -> bool {
@@ -352,6 +353,7 @@ impl Session {
     pub(crate) fn of_relay(
         context: Arc<RedisContext>,
         origin: Origin,
+        signals: Signals,
         gate: AccessGate,
         slot: ClientSlot,
     ) -> Self {
@@ -361,6 +363,7 @@ impl Session {
         };
         let mut session = Self::new(context, Caller::at(origin.address), gate, Some(slot), mode);
         session.parts.connection.hops = origin.hops;
+        session.parts.connection.signals = Some(signals);
         session
     }
 }

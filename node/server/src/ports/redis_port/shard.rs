@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_raft::Command;
 use kelp_raft::shard::{Coverage, Served, SharedTable, Target};
-use kelp_raft::{Command, Operation};
 use kelp_redis::table::{self, Flag};
 use kelp_seams::Monotonic;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -145,8 +145,7 @@ pub(super) async fn outcome_at_owner(
         match timeout_at(end, decided).await {
             Ok(Some(Owner::Here)) => {}
             Ok(Some(Owner::Shard(owner))) => {
-                let (request, time_max) = call.encode(raft)?;
-                let command = Operation::Redis { request }.command(call.database);
+                let (command, time_max) = call.command(raft)?;
                 let shards = &context.replica().shards;
                 let outcome = shards
                     .execute_in(owner, call.credential, &command, time_max)

@@ -9,9 +9,9 @@ use kelp_raft::GroupId;
 use kelp_seams::mutant;
 use kelp_wire::{DecodeResponse, FrameLimits, decode_response};
 
-use super::Outbound;
 use super::message::{Origin, Service, StreamEnd};
 use super::stream::Stream;
+use super::{Outbound, Signals};
 use crate::observe::RelayMetrics;
 use crate::ports::connections::{PortContext, SMALL_REPLY_BYTES, Share};
 
@@ -30,7 +30,7 @@ pub(crate) struct Exchange {
     /// The reply is taken whatever memory it needs, because it has the only copy of its elements.
     pub(crate) is_for_pop: bool,
     stream: Stream,
-    shard: GroupId,
+    pub(crate) shard: GroupId,
     framing: ReplyFraming,
     /// The start of the next reply, and its memory.
     input: BytesMut,
@@ -42,6 +42,7 @@ pub(crate) struct Exchange {
 /// Why the requests of an exchange get no more replies.
 #[derive(Clone, Debug)]
 pub(crate) struct Broken {
+    pub(crate) shard: GroupId,
     pub(crate) text: String,
     /// The bytes of requests that the other node may have taken.
     sent_bytes: u64,
@@ -81,12 +82,53 @@ impl Exchange {
         }
     }
 
+    /// Waits until it has a node, and returns whether that takes numbers. No request may be open.
+    pub(crate) async fn takes_numbers(&mut self) -> Result<bool, Broken> {
+        poll_fn(|context| {
+            // First, so that the task is woken when the trunk gets its node.
+            while self.poll_reply(context)?.is_ready() {}
+            self.stream
+                .trunk
+                .takes_numbers()
+                .map_or(Poll::Pending, |takes| Poll::Ready(Ok(takes)))
+        })
+        .await
+    }
+
+    /// Whether it breaks as soon as its node is not ready and another one is.
+    pub(crate) fn set_movable(&self, is_movable: bool) {
+        self.stream.set_movable(is_movable);
+    }
+
+    pub(crate) fn signals(&self) -> Signals {
+        self.stream.signals()
+    }
+
     /// Queues a request. Returns its position, for [`Broken::may_have_executed`].
     pub(crate) fn send(&mut self, request: BytesMut) -> u64 {
-        self.metrics.count_request();
-        self.queued_bytes += request.len() as u64;
-        self.stream.push(request);
+        self.send_all(request, 1);
         self.queued_bytes
+    }
+
+    /// Queues bytes with `count` requests of clients.
+    pub(crate) fn send_all(&mut self, requests: BytesMut, count: usize) {
+        (0..count).for_each(|_| self.metrics.count_request());
+        self.queued_bytes += requests.len() as u64;
+        self.stream.push(requests);
+    }
+
+    /// The position of the last request.
+    pub(crate) fn position(&self) -> u64 {
+        self.queued_bytes
+    }
+
+    /// Gives it up, as if it had broken.
+    pub(crate) fn abandon(self, text: String) -> Broken {
+        Broken {
+            shard: self.shard,
+            text,
+            sent_bytes: self.stream.withdraw(),
+        }
     }
 
     /// Ends the input of the serving session, and with it a blocking command.
@@ -131,6 +173,7 @@ impl Exchange {
         };
         let sent_bytes = self.stream.withdraw();
         Poll::Ready(Err(Broken {
+            shard: self.shard,
             text: format!("the relay to shard {} has failed: {cause}", self.shard),
             sent_bytes: if is_refused { 0 } else { sent_bytes },
         }))
@@ -172,7 +215,7 @@ impl ReplyFraming {
             let rest = &input[self.at..];
             let next = match self.service {
                 Service::Client => frame(rest)?,
-                Service::Redis | Service::Part => element(rest)?,
+                Service::Redis | Service::Part | Service::Log => element(rest)?,
             };
             let Some((bytes, following)) = next.filter(|(bytes, _)| *bytes <= rest.len()) else {
                 return Ok(None);

@@ -7,17 +7,16 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::{HandleError, NodeId};
-use kelp_seams::Clock;
+use kelp_raft::{HandleError, NodeId, RELAY_FEATURES};
+use kelp_seams::{Clock, mutant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::Outbound;
-use super::SilenceLimit;
-use super::message::{self, Origin, Readiness, Request, Service, StreamEnd, Turn};
+use super::message::{self, Origin, Readiness, Request, Service, StreamEnd, TAKES_NUMBERS, Turn};
 use super::outbound::LONG_TIME_MAX;
 use super::stream::Stream;
 use super::trunk::Trunk;
+use super::{Outbound, Signals, SilenceLimit};
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::asked_to_stop;
 use crate::base::lock::lock;
@@ -38,7 +37,7 @@ const STOPS: &str = "its node stops";
 pub(crate) struct Inbound {
     port: OnceLock<Weak<PortContext>>,
     /// By [`Service`].
-    services: [OnceLock<mpsc::Sender<(Origin, Stream)>>; 3],
+    services: [OnceLock<mpsc::Sender<(Origin, Stream)>>; 4],
     trunks: Mutex<BTreeMap<(NodeId, u64), Known>>,
 }
 
@@ -83,7 +82,7 @@ impl Inbound {
         request: Request,
     ) -> (Readiness, Bytes) {
         let segments = match request {
-            Request::Probe { needs_redis } => return (self.probe(needs_redis), Bytes::new()),
+            Request::Probe { needs_redis } => return (self.probe(needs_redis), self.abilities()),
             Request::Send(turn, segments) => self.take(from, turn, segments).map(|()| Bytes::new()),
             Request::Collect(turn) => self.collect(from, turn).await,
         };
@@ -102,6 +101,22 @@ impl Inbound {
             Readiness::NoRedisPort
         } else {
             Readiness::Ready
+        }
+    }
+
+    fn abilities(&self) -> Bytes {
+        let features = self.serving_port().map(|port| port.replica.raft.features());
+        if features >= Some(RELAY_FEATURES) || mutant!("number_below_version") {
+            TAKES_NUMBERS.into()
+        } else {
+            Bytes::new()
+        }
+    }
+
+    /// Resolves when the node stops.
+    pub(super) async fn stopped(&self) {
+        if let Some(streams) = self.services[Service::Client as usize].get() {
+            streams.closed().await;
         }
     }
 
@@ -260,6 +275,10 @@ fn refuse(stream: Stream, cause: &str) {
 }
 
 impl Accepted {
+    pub(crate) fn signals(&self) -> Signals {
+        self.stream.signals()
+    }
+
     /// Serves it as a connection.
     pub(crate) async fn serve<D: ProtocolSession>(
         mut self,

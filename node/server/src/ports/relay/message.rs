@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
-use kelp_raft::{GroupId, NODE_KIND_FIRST};
+use kelp_raft::{CommandIdentity, GroupId, NODE_KIND_FIRST, SessionId};
 use kelp_seams::WallMillis;
 
-use super::{Page, Query, ReplyFraming};
+use super::{Page, Query, ReplyFraming, Signal};
 use crate::replica::envelope::{Envelope, MessageError};
 
 /// Kind of the message.
@@ -16,6 +16,9 @@ pub(crate) const RELAY: u8 = NODE_KIND_FIRST + 14;
 pub(super) const ENVELOPE: Envelope = Envelope::new(RELAY, "relay message");
 
 const VERSION: u8 = 1;
+
+/// Follows the readiness in the reply to a probe, from feature version 18 on. Older nodes ignore it.
+pub(super) const TAKES_NUMBERS: &[u8] = &[1];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
@@ -53,6 +56,8 @@ pub(crate) enum Service {
     Redis = 1,
     /// One [`Query`].
     Part = 2,
+    /// Commands of the relaying node for the log.
+    Log = 3,
 }
 
 /// The client for which a stream is opened.
@@ -73,6 +78,7 @@ pub(super) enum Segment {
     /// The receiver may send this many more bytes.
     Credit(u32),
     End(StreamEnd),
+    Signal(Signal),
 }
 
 /// Why no more bytes come from one side.
@@ -141,6 +147,9 @@ impl Segment {
             Self::End(StreamEnd::Closed) => (4, &[]),
             Self::End(StreamEnd::Refused(cause)) => (5, cause.as_bytes()),
             Self::End(StreamEnd::Lost(cause)) => (6, cause.as_bytes()),
+            Self::Signal(Signal::Waiting) => (7, &[]),
+            Self::Signal(Signal::Ready) => (8, &[]),
+            Self::Signal(Signal::Number(number)) => (9, &number_bytes(*number)),
         };
         out.put_u64(stream);
         out.put_u8(kind);
@@ -159,6 +168,9 @@ impl Segment {
             4 => Self::End(StreamEnd::Closed),
             5 => Self::End(StreamEnd::Refused(text(&payload))),
             6 => Self::End(StreamEnd::Lost(text(&payload))),
+            7 => Self::Signal(Signal::Waiting),
+            8 => Self::Signal(Signal::Ready),
+            9 => Self::Signal(Signal::Number(take_number(&mut payload)?)),
             _ => return None,
         };
         Some((stream, segment))
@@ -185,9 +197,25 @@ impl Origin {
             takes_large: takes_large == 1,
             hops,
         };
-        let services = [Service::Client, Service::Redis, Service::Part];
+        let services = [Service::Client, Service::Redis, Service::Part, Service::Log];
         Some((*services.get(usize::from(service))?, origin))
     }
+}
+
+pub(crate) fn number_bytes(number: CommandIdentity) -> Vec<u8> {
+    [number.session.get(), number.sequence, number.floor]
+        .map(u64::to_be_bytes)
+        .concat()
+}
+
+/// `None` also for the number 0, which no command of the log can have.
+pub(crate) fn take_number(input: &mut dyn Buf) -> Option<CommandIdentity> {
+    let number = CommandIdentity {
+        session: SessionId::new(input.try_get_u64().ok()?),
+        sequence: input.try_get_u64().ok()?,
+        floor: input.try_get_u64().ok()?,
+    };
+    (number.sequence > 0).then_some(number)
 }
 
 pub(super) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {

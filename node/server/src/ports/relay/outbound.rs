@@ -1,17 +1,19 @@
 //! The trunks of this node: one to a node of each shard that its clients use.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use kelp_raft::{GroupId, NodeId, PeerClass};
-use kelp_seams::Rng;
-use tokio::time::{Instant, timeout};
+use kelp_raft::{GroupId, NodeId};
+use kelp_seams::{Rng, mutant};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::message::{self, Origin, Readiness, Request, Service, Turn};
+use super::destination::{Destination, NoNode};
+use super::message::{Origin, Readiness, Request, Service, Turn};
+use super::outages::{Outage, Outages};
+use super::sessions::Sessions;
 use super::stream::Stream;
 use super::trunk::Trunk;
 use super::{Inbound, SilenceLimit};
@@ -25,7 +27,7 @@ use crate::replica::shard::Shards;
 const HOPS_MAX: u8 = 8;
 
 /// [`SilenceLimit::Short`], within the time for a reply on the Redis port.
-const SHORT_TIME_MAX: Duration = Duration::from_millis(2_200);
+pub(super) const SHORT_TIME_MAX: Duration = Duration::from_millis(2_200);
 
 /// [`SilenceLimit::Long`]. A link that is silent breaks earlier.
 pub(super) const LONG_TIME_MAX: Duration = Duration::from_secs(10);
@@ -34,11 +36,19 @@ pub(super) const LONG_TIME_MAX: Duration = Duration::from_secs(10);
 /// of a snapshot scan reach the same node.
 const IDLE_TIME_MAX: Duration = Duration::from_mins(1);
 
+/// The streams that can move leave a node that is silent for this long, if another one is ready.
+const LEAVE_TIME: Duration = Duration::from_secs(1);
+
+/// How often the node of a trunk is asked whether it has a leader, and how long it is preferred then.
+const WATCH_PAUSE: Duration = Duration::from_millis(100);
+
 pub(crate) struct Outbound {
     pub(super) inbound: Arc<Inbound>,
     pub(super) metrics: Arc<RelayMetrics>,
-    node: NodeId,
-    shards: Arc<Shards>,
+    pub(super) node: NodeId,
+    pub(super) shards: Arc<Shards>,
+    pub(super) outages: Outages,
+    pub(super) sessions: Sessions,
     rng: Arc<dyn Rng>,
     /// By shard, and by whether their node has a Redis port.
     trunks: Mutex<SmallMap<(GroupId, bool), Arc<Trunk>>>,
@@ -46,9 +56,8 @@ pub(crate) struct Outbound {
 
 /// The calls of one trunk.
 struct Carrier {
-    outbound: Arc<Outbound>,
+    destination: Destination,
     trunk: Arc<Trunk>,
-    shard: GroupId,
     id: u64,
 }
 
@@ -67,7 +76,15 @@ impl Outbound {
             shards,
             rng,
             trunks: Mutex::default(),
+            outages: Outages::default(),
+            sessions: Sessions::default(),
         })
+    }
+
+    /// Since when no node of `shard` is known to be ready for `service`.
+    pub(crate) fn down_since(&self, shard: GroupId, service: Service) -> Option<Instant> {
+        let outage = self.outages.of(shard, service == Service::Redis)?;
+        (!mutant!("clock_for_each_lane")).then_some(outage.since)
     }
 
     /// A stream to `shard`, which may be this node's. It fails later if no node takes it.
@@ -92,17 +109,24 @@ impl Outbound {
             let stream = open(&trunk).expect("a new trunk is not retired");
             if origin.hops > HOPS_MAX {
                 trunk.fail(SilenceLimit::Long, "the request has passed too many shards");
+            } else if let Some(outage) = self.outages.of(shard, needs_redis) {
+                self.metrics.count_failure();
+                trunk.fail(SilenceLimit::Long, &outage.cause);
             } else {
                 trunks.insert((shard, needs_redis), Arc::clone(&trunk));
                 let (outbound, id) = (Arc::clone(self), self.rng.next_u64());
+                let destination = Destination {
+                    outbound,
+                    shard,
+                    needs_redis,
+                };
                 task::spawn(
                     Carrier {
-                        outbound,
+                        destination,
                         trunk,
-                        shard,
                         id,
                     }
-                    .run(needs_redis),
+                    .run(),
                 );
             }
             stream
@@ -112,56 +136,79 @@ impl Outbound {
 
 impl Carrier {
     /// Ends with the first failed call, or when the trunk is no longer used.
-    async fn run(self, needs_redis: bool) {
+    async fn run(self) {
         let carried = async {
-            let node = self.choose_node(needs_redis).await?;
+            let node = self.choose_node().await?;
             let ended = tokio::select! {
                 biased;
                 ended = self.send(node) => ended,
                 ended = self.collect(node) => ended,
+                never = self.watch(node) => match never {},
             };
             ended.inspect_err(
-                |cause| tracing::info!(shard = %self.shard, cause, "a relay has ended"),
+                |cause| tracing::info!(shard = %self.destination.shard, cause, "a relay has ended"),
             )
         };
         if let Err(cause) = carried.await {
-            self.outbound.metrics.count_failure();
+            self.destination.outbound.metrics.count_failure();
             self.trunk.fail(SilenceLimit::Long, &cause);
         }
     }
 
-    /// The first node that answers and is ready. Each node begins with another one.
-    async fn choose_node(&self, needs_redis: bool) -> Result<NodeId, String> {
-        let (state, own) = (self.outbound.shards.state(), self.outbound.node);
-        let mut nodes: Vec<_> = match state.map.shards.get(&self.shard) {
-            Some(shard) if self.shard != state.own => shard.members.keys().copied().collect(),
-            _ => vec![own],
-        };
-        let first = usize::from(own.get()).checked_rem(nodes.len());
-        nodes.rotate_left(first.ok_or("it is not restored yet")?);
-        let mut probes = FuturesUnordered::new();
-        for node in nodes {
-            probes.push(async move {
-                (
-                    node,
-                    self.call(node, Request::Probe { needs_redis }, SHORT_TIME_MAX)
-                        .await,
-                )
-            });
+    /// Starts the clock of the shard if no node is ready.
+    async fn choose_node(&self) -> Result<NodeId, String> {
+        let since = Instant::now();
+        match self.destination.choose(SHORT_TIME_MAX / 4).await {
+            Ok(ready) => {
+                self.trunk.note_ready(ready);
+                Ok(ready.node)
+            }
+            Err(NoNode {
+                cause,
+                lacks_only_redis,
+            }) => {
+                let destination = Destination {
+                    needs_redis: lacks_only_redis,
+                    ..self.destination.clone()
+                };
+                let outage = Outage {
+                    since,
+                    cause: cause.clone(),
+                };
+                self.destination.outbound.outages.begin(destination, outage);
+                Err(cause)
+            }
         }
-        let mut cause = "none of its nodes answers".to_owned();
-        // A node that is silent must not hold up the next try, once another has answered.
-        let mut time_max = LONG_TIME_MAX;
-        while let Ok(Some((node, answer))) = timeout(time_max, probes.next()).await {
-            cause = match answer {
-                Ok((Readiness::Ready, _)) => return Ok(node),
-                Ok((Readiness::NoRedisPort, _)) => format!("node {node} has no Redis port"),
-                Ok(_) => format!("node {node} has no leader, or starts or stops"),
-                Err(_) => continue,
-            };
-            time_max = SHORT_TIME_MAX / 4;
+    }
+
+    /// Follows an upgrade of the node, and leaves it while it is not ready and another one is.
+    async fn watch(&self, node: NodeId) -> Infallible {
+        let (destination, mut time_max) = (&self.destination, LEAVE_TIME);
+        loop {
+            sleep(WATCH_PAUSE).await;
+            if self.trunk.count_if_idle().is_some() && self.trunk.takes_numbers() == Some(true) {
+                continue;
+            }
+            if let Some(ready) = destination.ready(node, time_max).await {
+                self.trunk.note_ready(ready);
+                time_max = LEAVE_TIME;
+                continue;
+            }
+            time_max = WATCH_PAUSE;
+            // It is asked again, because it may have heard of the new leader meanwhile.
+            if destination
+                .choose(WATCH_PAUSE)
+                .await
+                .is_ok_and(|other| other.node != node)
+                && destination.ready(node, WATCH_PAUSE).await.is_none()
+            {
+                // First, so that no cancel waits for the same node on another trunk.
+                for other in lock(&destination.outbound.trunks).values() {
+                    other.leave(node);
+                }
+                self.trunk.leave(node);
+            }
         }
-        Err(cause)
     }
 
     async fn send(&self, node: NodeId) -> Result<(), String> {
@@ -208,7 +255,7 @@ impl Carrier {
 
     /// Makes a call of the trunk, and returns the segments of its reply.
     async fn carry(&self, node: NodeId, request: Request) -> Result<Bytes, String> {
-        let mut call = pin!(self.call(node, request, LONG_TIME_MAX));
+        let mut call = pin!(self.destination.call(node, request, LONG_TIME_MAX));
         let answer = if let Ok(answer) = timeout(SHORT_TIME_MAX, &mut call).await {
             answer
         } else {
@@ -224,29 +271,5 @@ impl Carrier {
                 Ok(segments)
             }
         }
-    }
-
-    async fn call(
-        &self,
-        node: NodeId,
-        request: Request,
-        time_max: Duration,
-    ) -> Result<(Readiness, Bytes), String> {
-        let Outbound {
-            inbound, shards, ..
-        } = &*self.outbound;
-        if node == self.outbound.node {
-            return Ok(inbound.answer(node, request).await);
-        }
-        let reply = shards.bus.call(
-            node,
-            PeerClass::Forward,
-            request.encode(self.shard),
-            time_max,
-        );
-        let reply = reply
-            .await
-            .map_err(|error| format!("node {node}: {error}"))?;
-        message::decode_reply(reply).ok_or_else(|| format!("node {node} refuses it"))
     }
 }

@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX, SessionId};
+use kelp_raft::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX};
 use kelp_redis::Reply;
 use kelp_wire::Status;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Outbound;
-use super::message::{StreamEnd, put_bytes, take_bytes};
+use super::message::{StreamEnd, number_bytes, put_bytes, take_bytes, take_number};
 use super::{Accepted, Exchange, Origin, Service, SilenceLimit};
 use crate::ports::connections::PortContext;
 use crate::ports::failure::Failure;
@@ -25,6 +25,8 @@ pub(crate) struct Query {
     pub(crate) database: u8,
     /// Each shard keeps its own reply under it.
     pub(crate) identity: Option<CommandIdentity>,
+    /// Whether that is a number of the relaying node, and not of the client.
+    pub(crate) is_numbered: bool,
     pub(crate) page: Option<PageQuery>,
     /// Each shard writes an audit record of the flush, with this id.
     pub(crate) flush: Option<u64>,
@@ -69,6 +71,13 @@ impl Query {
             origin,
             SilenceLimit::Short,
         );
+        if self.is_numbered && !exchange.takes_numbers().await.is_ok_and(|takes| takes) {
+            return Err(Failure::with_status(
+                Status::NoLeader,
+                format!("shard {shard} takes no write now"),
+            ));
+        }
+        exchange.set_movable(self.is_numbered || !is_write);
         let position = exchange.send(request);
         exchange.close();
         let reply = exchange.reply().await.map_err(|broken| {
@@ -99,14 +108,13 @@ impl Query {
         let mut out = BytesMut::new();
         out.put_u16(self.slots.start);
         out.put_u16(self.slots.end);
-        let flags = u8::from(self.identity.is_some()) | u8::from(self.flush.is_some()) << 1;
+        let flags = u8::from(self.identity.is_some())
+            | u8::from(self.flush.is_some()) << 1
+            | u8::from(self.is_numbered) << 2;
         out.put_slice(&[self.database, flags]);
         self.flush.inspect(|id| out.put_u64(*id));
-        if let Some(own) = &self.identity {
-            for number in [own.session.get(), own.sequence, own.floor] {
-                out.put_u64(number);
-            }
-        }
+        self.identity
+            .inspect(|own| out.put_slice(&number_bytes(*own)));
         out.put_u8(self.page.is_some().into());
         if let Some(page) = &self.page {
             out.put_slice(
@@ -141,11 +149,7 @@ impl Query {
             query.flush = Some(number(input)?);
         }
         if flags & 1 != 0 {
-            query.identity = Some(CommandIdentity {
-                session: SessionId::new(number(input)?),
-                sequence: number(input)?,
-                floor: number(input)?,
-            });
+            (query.identity, query.is_numbered) = (Some(take_number(input)?), flags & 4 != 0);
         }
         if flag(input)? {
             let has_end = flag(input)?;
@@ -169,17 +173,17 @@ impl Query {
 impl Accepted {
     /// The query of a stream for [`Service::Part`].
     pub(crate) async fn query(&mut self) -> Result<Query, Failure> {
-        let (mut bytes, mut input) = (
-            Vec::new(),
-            (&mut self.stream).take(QUERY_BYTES_MAX as u64 + 1),
-        );
-        let read = input.read_to_end(&mut bytes).await;
-        let whole = read
-            .is_ok_and(|bytes| bytes <= QUERY_BYTES_MAX)
-            .then(|| bytes.into());
-        whole
+        self.whole_input()
+            .await
             .and_then(Query::decode)
             .ok_or_else(Failure::malformed_message)
+    }
+
+    /// All up to the end of the stream; `None` if that is lost or too long.
+    pub(super) async fn whole_input(&mut self) -> Option<Bytes> {
+        let mut bytes = Vec::new();
+        let mut input = (&mut self.stream).take(QUERY_BYTES_MAX as u64 + 1);
+        (input.read_to_end(&mut bytes).await.ok()? <= QUERY_BYTES_MAX).then(|| bytes.into())
     }
 
     /// Answers that query. `index` is 0 unless it has written.

@@ -8,16 +8,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::CommandIdentity;
 use kelp_raft::shard::{SLOT_END, Target};
+use kelp_raft::{CommandIdentity, GroupId};
 use kelp_redis::Reply;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::shard::Joined;
 use kelp_redis::table::Flag;
 use kelp_wire::{Executed, SessionToken, Status};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Origin, Outbound, Page, PageQuery, Query};
+use super::log::takes_numbers;
+use super::{Doubt, Fate, Lease, Origin, Outbound, Page, PageQuery, Query, Service, cancel};
 use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::connections::PortContext;
@@ -39,6 +40,8 @@ pub(crate) struct Spread {
     pub(crate) origin: Origin,
     pub(crate) database: u8,
     pub(crate) identity: Option<CommandIdentity>,
+    /// Whether this node gives the parts of a DEL numbers, because the client has no session.
+    pub(crate) numbers_deletes: bool,
     /// How long the shards that have executed nothing are asked again.
     pub(crate) retry_time: Duration,
     /// That of the highest shard that has written. In the others it makes a read linearizable.
@@ -204,7 +207,7 @@ impl Spread {
         is_write: bool,
         query_of: &(dyn Fn(Range<u16>) -> Option<Query> + Sync),
     ) -> Result<Vec<(Range<u16>, Bytes)>, Failure> {
-        let (end, mut done) = (Instant::now() + self.retry_time, Vec::new());
+        let (mut end, mut done) = (Instant::now() + self.retry_time, Vec::new());
         let mut open: Vec<_> = std::iter::once(0..SLOT_END).collect();
         loop {
             let (state, mut queries) = (self.port.replica.shards.state(), Vec::new());
@@ -219,9 +222,16 @@ impl Spread {
                     );
                 }
             }
+            // A write does not begin while it is known that it cannot be completed.
+            let is_up = |(shard, _): &mut (GroupId, Query)| {
+                self.relay.down_since(*shard, Service::Part).is_none()
+            };
+            if is_write && !queries.iter_mut().all(is_up) {
+                open.extend(queries.extract_if(.., is_up).map(|(_, query)| query.slots));
+            }
             let mut asked = Vec::new();
             for (shard, query) in &queries {
-                asked.push(query.ask(&self.port, &self.relay, *shard, self.origin, is_write));
+                asked.push(self.ask(query, *shard, is_write, end));
             }
             let mut errors = Vec::new();
             for (result, (shard, query)) in task::join_few(asked).await.into_iter().zip(&queries) {
@@ -232,6 +242,9 @@ impl Spread {
                         done.push((query.slots.clone(), part));
                     }
                     Err(error) => {
+                        if let Some(since) = self.relay.down_since(*shard, Service::Part) {
+                            end = end.min(since + self.retry_time);
+                        }
                         open.push(query.slots.clone());
                         errors.push(error);
                     }
@@ -244,7 +257,8 @@ impl Spread {
                 )
             };
             match errors.into_iter().max_by_key(gravity) {
-                None => return Ok(done),
+                None if open.is_empty() => return Ok(done),
+                None => {}
                 Some(error)
                     if error.status().is_transient() && Instant::now() + RETRY_PAUSE < end =>
                 {
@@ -256,11 +270,61 @@ impl Spread {
         }
     }
 
+    /// Like [`Query::ask`]. Until `end`, it tries to learn the outcome of a DEL whose reply is lost.
+    async fn ask(
+        &self,
+        query: &Query,
+        shard: GroupId,
+        is_write: bool,
+        end: Instant,
+    ) -> Result<(u64, Bytes), Failure> {
+        let (port, relay) = (&*self.port, &self.relay);
+        let is_delete =
+            Command::resolve(&query.words).is_ok_and(|own| own.is(Property::DeletesKeys));
+        let failed = |cause: String| Failure::with_status(Status::NoLeader, cause);
+        if !(is_delete
+            && self.numbers_deletes
+            && shard != port.replica.group
+            && takes_numbers(port, relay, shard).await.map_err(failed)?)
+        {
+            return query.ask(port, relay, shard, self.origin, is_write).await;
+        }
+        let mut lease = Lease::of(port, relay, shard, end).await.map_err(failed)?;
+        let number = lease.take(1);
+        let query = Query {
+            identity: Some(number),
+            is_numbered: true,
+            ..query.clone()
+        };
+        let unknown = match query.ask(port, relay, shard, self.origin, true).await {
+            Err(error) if error.status() == Status::SessionExpired => {
+                lease.note_expired();
+                return Err(failed(error.status_text()));
+            }
+            Err(error) if error.is_in_doubt() => error,
+            known => return known,
+        };
+        // A shard deletes all keys of a query or none, so the slot of one decides.
+        let target = Target::of_key(self.database, &query.words[1]);
+        let mut doubt = Doubt {
+            number,
+            target,
+            fate: None,
+        };
+        let _known_or_late = timeout_at(end, cancel(port, relay, &mut [&mut doubt])).await;
+        match doubt.fate {
+            Some(Fate::Executed(reply)) => Failure::of_reply(&reply).map_or(Ok((0, reply)), Err),
+            Some(Fate::Cancelled) => Err(failed(format!("shard {shard} takes no write now"))),
+            _ => Err(unknown),
+        }
+    }
+
     fn query(&self, slots: Range<u16>, words: Vec<Bytes>) -> Query {
         Query {
             slots,
             database: self.database,
             identity: self.identity,
+            is_numbered: false,
             page: None,
             flush: None,
             words,

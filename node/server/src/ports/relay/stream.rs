@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::Signals;
 use super::message::StreamEnd;
 use super::trunk::{Trunk, WINDOW_BYTES};
 
@@ -27,6 +28,15 @@ impl Stream {
             is_shut_down: false,
             is_finished: false,
         }
+    }
+
+    pub(super) fn signals(&self) -> Signals {
+        Signals::new(&self.trunk, self.number)
+    }
+
+    pub(super) fn set_movable(&self, is_movable: bool) {
+        self.trunk
+            .with_pipe(self.number, |pipe| pipe.is_movable = is_movable);
     }
 
     /// Queues bytes that the caller has counted against the node's memory.

@@ -178,6 +178,7 @@ fn messages_round_trip_and_keep_their_bytes() {
         slots: 5..9,
         database: 1,
         identity,
+        is_numbered: false,
         page: Some(page),
         flush: None,
         words: vec!["dbsize".into()],
@@ -191,6 +192,34 @@ fn messages_round_trip_and_keep_their_bytes() {
     all.extend_from_slice(&query.encode());
     assert_eq!(Query::decode(query.encode().freeze()), Some(query));
     golden::check("relay.bin", &all);
+}
+
+#[test]
+fn what_numbers_add_round_trips_and_keeps_its_bytes() {
+    let number = CommandIdentity {
+        session: SessionId::new(7),
+        sequence: 3,
+        floor: 2,
+    };
+    let query = Query {
+        identity: Some(number),
+        is_numbered: true,
+        ..Query::default()
+    };
+    let mut all = BytesMut::new();
+    let signals = [Signal::Waiting, Signal::Ready, Signal::Number(number)].map(Segment::Signal);
+    for segment in [Segment::Open(Service::Log, origin(Credential::Node))]
+        .into_iter()
+        .chain(signals)
+    {
+        let mut own = BytesMut::new();
+        segment.put(3, &mut own);
+        all.extend_from_slice(&own);
+        assert_eq!(Segment::take(&mut own.freeze()), Some((3, segment)));
+    }
+    all.extend_from_slice(&query.encode());
+    assert_eq!(Query::decode(query.encode().freeze()), Some(query));
+    golden::check("relay_numbers.bin", &all);
 }
 
 /// The page of a shard that has these keys left.

@@ -8,12 +8,14 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::NodeId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::SilenceLimit;
+use super::destination::ReadyNode;
 use super::message::{Origin, Segment, Service, StreamEnd};
 use super::stream::Stream;
+use super::{Signal, SilenceLimit};
 use crate::base::lock::lock;
 
 /// The unread bytes of a stream in one direction: about a socket buffer.
@@ -31,6 +33,9 @@ pub(super) const COLLECT_TIME_MAX: Duration = Duration::from_millis(200);
 /// The next `collect` is overdue after this time.
 const SILENCE_MAX: Duration = COLLECT_TIME_MAX.saturating_mul(2);
 
+/// The signals that one side sends in a row.
+const SIGNAL_COUNT_MAX: usize = 2;
+
 pub(super) struct Trunk {
     state: Mutex<State>,
     has_segments: Notify,
@@ -46,6 +51,8 @@ struct State {
     asked: Instant,
     /// It opens no more streams.
     is_retired: bool,
+    /// What its node has said last; `None` until it has one.
+    node: Option<ReadyNode>,
 }
 
 /// The buffers of one stream. It outlives its [`Stream`] until its end is sent.
@@ -66,6 +73,11 @@ pub(super) struct Pipe {
     /// Follows `received`.
     pub(super) other_end: Option<StreamEnd>,
     pub(super) waker: Option<Waker>,
+    pub(super) unsent_signals: Vec<Signal>,
+    pub(super) signals: VecDeque<Signal>,
+    pub(super) signal_waker: Option<Waker>,
+    /// Its requests lose nothing by going to another node.
+    pub(super) is_movable: bool,
     silence_limit: SilenceLimit,
     is_dropped: bool,
     is_due: bool,
@@ -83,6 +95,7 @@ impl Trunk {
                 last_opened: 0,
                 asked: Instant::now(),
                 is_retired: false,
+                node: None,
             }),
             has_segments: Notify::new(),
         })
@@ -111,14 +124,24 @@ impl Trunk {
 
     /// Changes the pipe of a live stream, and has its segments sent.
     pub(super) fn with_pipe<T>(&self, number: u64, change: impl FnOnce(&mut Pipe) -> T) -> T {
+        self.try_with_pipe(number, change)
+            .expect("a pipe outlives its stream")
+    }
+
+    /// Like `with_pipe`; `None` once the stream has ended.
+    pub(super) fn try_with_pipe<T>(
+        &self,
+        number: u64,
+        change: impl FnOnce(&mut Pipe) -> T,
+    ) -> Option<T> {
         let State { pipes, due, .. } = &mut *lock(&self.state);
-        let pipe = pipes.get_mut(&number).expect("a pipe outlives its stream");
+        let pipe = pipes.get_mut(&number)?;
         let result = change(pipe);
         if pipe.becomes_due() {
             due[pipe.queue()].push_back(number);
             self.has_segments.notify_one();
         }
-        result
+        Some(result)
     }
 
     /// Takes over the pipe of a stream that is dropped. Unless that `is_finished`, it is reset with
@@ -197,17 +220,30 @@ impl Trunk {
 
     /// Retires it, and fails the streams that have this limit or a shorter one.
     pub(super) fn fail(&self, silence_limit: SilenceLimit, cause: &str) {
+        lock(&self.state).fail(&|pipe| pipe.silence_limit <= silence_limit, cause);
+    }
+
+    /// If it leads to `node`, retires it, and fails the streams that can go to another one.
+    pub(super) fn leave(&self, node: NodeId) {
         let mut state = lock(&self.state);
-        state.is_retired = true;
-        for pipe in state
-            .pipes
-            .values_mut()
-            .filter(|pipe| pipe.silence_limit <= silence_limit)
-        {
-            pipe.withdraw();
-            pipe.other_end = Some(StreamEnd::Lost(cause.to_owned()));
-            pipe.wake();
+        if state.node.is_some_and(|own| own.node == node) {
+            state.fail(
+                &|pipe| pipe.is_movable,
+                &format!("node {node} is not ready"),
+            );
         }
+    }
+
+    pub(super) fn note_ready(&self, node: ReadyNode) {
+        let mut state = lock(&self.state);
+        if state.node.replace(node).is_none() {
+            state.pipes.values_mut().for_each(Pipe::wake);
+        }
+    }
+
+    /// `None` until it has a node. Its streams are woken then.
+    pub(super) fn takes_numbers(&self) -> Option<bool> {
+        lock(&self.state).node.map(|own| own.takes_numbers)
     }
 
     pub(super) fn retire(&self) {
@@ -236,6 +272,15 @@ impl Trunk {
 }
 
 impl State {
+    fn fail(&mut self, is_affected: &dyn Fn(&Pipe) -> bool, cause: &str) {
+        self.is_retired = true;
+        for pipe in self.pipes.values_mut().filter(|pipe| is_affected(pipe)) {
+            pipe.withdraw();
+            pipe.other_end = Some(StreamEnd::Lost(cause.to_owned()));
+            pipe.wake();
+        }
+    }
+
     /// Ends a silence, in which streams have taken no output.
     fn note_asked(&mut self) {
         if std::mem::replace(&mut self.asked, Instant::now()).elapsed() > SILENCE_MAX {
@@ -248,6 +293,7 @@ impl Pipe {
     /// What counts as unsent now is never sent, nor an end that would make the rest look whole.
     pub(super) fn withdraw(&mut self) {
         self.unsent = BytesMut::new();
+        self.unsent_signals.clear();
         self.own_end.take_if(|end| *end == StreamEnd::Closed);
     }
 
@@ -274,7 +320,8 @@ impl Pipe {
         } else {
             self.unread_bytes < WINDOW_BYTES
         };
-        (has_output || self.owes_credit()) && !std::mem::replace(&mut self.is_due, true)
+        (has_output || self.owes_credit() || !self.unsent_signals.is_empty())
+            && !std::mem::replace(&mut self.is_due, true)
     }
 
     fn put_segments(&mut self, number: u64, out: &mut BytesMut) {
@@ -285,6 +332,9 @@ impl Pipe {
         if self.owes_credit() {
             let bytes = u32::try_from(std::mem::take(&mut self.read_bytes));
             Segment::Credit(bytes.unwrap_or(u32::MAX)).put(number, out);
+        }
+        for signal in self.unsent_signals.drain(..) {
+            Segment::Signal(signal).put(number, out);
         }
         let bytes = self.unsent.len().min(WINDOW_BYTES - self.unread_bytes);
         if bytes > 0 {
@@ -308,6 +358,13 @@ impl Pipe {
                 return None;
             }
             Segment::Data(bytes) => self.received.extend_from_slice(&bytes),
+            Segment::Signal(_) if self.signals.len() == SIGNAL_COUNT_MAX => return None,
+            Segment::Signal(signal) => {
+                self.signals.push_back(signal);
+                if let Some(waker) = self.signal_waker.take() {
+                    waker.wake();
+                }
+            }
             Segment::Credit(bytes) => {
                 self.unread_bytes = self.unread_bytes.checked_sub(bytes.try_into().ok()?)?;
             }

@@ -127,6 +127,7 @@ impl AllShards<'_> {
             origin: self.origin,
             database,
             identity: None,
+            numbers_deletes: false,
             token: Mutex::default(),
             retry_time: RETRY_TIME_MAX.min(deadline_of(deadline) / 2),
         }

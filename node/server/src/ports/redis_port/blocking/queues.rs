@@ -1,5 +1,6 @@
 //! The blocked commands of this node, by key and in order of arrival.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +10,7 @@ use kelp_redis::Blocked;
 use kelp_seams::mutant;
 use tokio::sync::{Notify, oneshot};
 
-use super::{Call, Client, Executed, Key};
+use super::{Call, Client, Executed, Key, Permits};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
 
@@ -25,6 +26,8 @@ pub(super) struct Waiter {
     pub(super) client: Arc<Client>,
     pub(super) call: Call,
     pub(super) blocked: Blocked,
+    /// Set if its client is on another node.
+    pub(super) permits: Option<Arc<Permits>>,
 }
 
 #[derive(Default)]
@@ -51,6 +54,26 @@ struct Entry {
 }
 
 impl Waiter {
+    /// Whether later waiters pass it.
+    pub(super) fn is_away(&self) -> bool {
+        self.permits.as_ref().is_some_and(|own| own.is_away())
+    }
+
+    /// The call for its next try; `None` if its node does not allow one in time.
+    pub(super) async fn next_try(&self) -> Option<Cow<'_, Call>> {
+        match &self.permits {
+            Some(permits) => permits.numbered(&self.call).await.map(Cow::Owned),
+            None => Some(Cow::Borrowed(&self.call)),
+        }
+    }
+
+    /// Call it when a try has had no effect, before the next can begin.
+    pub(super) fn end_try(&self) {
+        if let Some(permits) = &self.permits {
+            permits.release();
+        }
+    }
+
     fn keys(&self) -> impl Iterator<Item = Key> {
         self.blocked
             .keys
@@ -106,7 +129,8 @@ impl WaitQueues {
         client: &Arc<Client>,
         call: &Call,
         mut blocked: Blocked,
-    ) -> (u64, oneshot::Receiver<Result<Executed>>) {
+        permits: Option<Arc<Permits>>,
+    ) -> (Arc<Waiter>, oneshot::Receiver<Result<Executed>>) {
         let (mut call, (result, receiver)) = (call.clone(), oneshot::channel());
         if let Some(retry) = blocked.retry.take() {
             call.request.commands = vec![retry];
@@ -118,7 +142,9 @@ impl WaitQueues {
             client: Arc::clone(client),
             call,
             blocked,
+            permits,
         });
+        waiter.end_try();
         for key in waiter.keys() {
             state
                 .queues
@@ -140,7 +166,7 @@ impl WaitQueues {
         if !mutant!("wait_without_recheck") {
             self.wake(&waiter);
         }
-        (waiter.id, receiver)
+        (waiter, receiver)
     }
 
     /// Closes the waiter's channel, now or after a command in flight has come back empty.

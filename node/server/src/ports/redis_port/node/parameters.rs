@@ -189,6 +189,7 @@ pub(crate) async fn config_set(
             database: 0,
             request: Request::command(replicated, RespVersion::V2),
             credential: actor.credential,
+            number: None,
         };
         match context.propose(&call).await {
             Err(error) if error.effect == Effect::Executed => confirmed = Err(error),

@@ -51,16 +51,19 @@ pub(crate) async fn range(call: NodeCall, database: u8, origin: Origin) -> Resul
             .map(|(entry, collection)| entry_reply(&job, entry, collection));
         return Ok(page_reply(&cursor, page.revision, entries.collect()));
     }
-    let request = Request::command(call.arguments, RespVersion::V3);
+    let (command, request) = (
+        call.command,
+        Request::command(call.arguments, RespVersion::V3),
+    );
     let call = Arc::new(Call {
         database,
         request,
         credential: origin.credential,
+        number: None,
     });
-    let mut reply = Relayed::new(context, origin, target, call)
-        .next()
-        .await?
-        .reply;
+    let mut relayed = Relayed::new(context, origin);
+    relayed.push(command, call, target);
+    let mut reply = relayed.next().await?.reply;
     Reply::decode(&mut reply).ok_or(Failure::of("ERR malformed relayed reply"))
 }
 

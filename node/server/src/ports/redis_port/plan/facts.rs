@@ -20,6 +20,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_relayed: bool,
     pub(crate) tracking: &'a Tracking,
     pub(crate) rights: Option<&'a Rights>,
+    /// Whether a relaying node gives its writes numbers.
+    pub(crate) is_numbered: bool,
     pub(crate) passed: Passed,
 }
 

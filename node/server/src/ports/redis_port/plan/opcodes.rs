@@ -18,6 +18,7 @@ use super::{Deletion, Form, Place, Reading};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::answer::{Answer, value_too_large};
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::relay::NUMBERED_WORDS_MAX;
 
 /// The place of a command with an opcode. It needs a Redis request for its options, its errors,
 /// notifications and eviction, or because its user lacks the right of the opcode, which is all that
@@ -36,6 +37,7 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
         Opcode::Get => Place::View(Reading::Get),
         // Only a request reports one revision for all that it has changed.
         _ if facts.tracking.is_no_loop() && settings.is_some() => REQUEST,
+        _ if facts.is_numbered && needs_kept_reply(opcode, arguments) => REQUEST,
         // No such key exists, which is an error only for the opcode.
         Opcode::Delete | Opcode::Unlink
             if settings.is_some() && !arguments.sent.from(1).all(is_valid_key) =>
@@ -77,6 +79,13 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
             _ => REQUEST,
         },
     }
+}
+
+/// A cancel returns what apply has kept. That is a Redis reply only for a request and for a plain put.
+#[inline(never)]
+fn needs_kept_reply(opcode: Opcode, arguments: &Arguments<'_>) -> bool {
+    arguments.sent.len() <= NUMBERED_WORDS_MAX
+        && !matches!(operation_of(opcode, arguments), Some((Answer::Ok, _)))
 }
 
 /// The operation of a write to one key, with the form of its reply; `None` if none expresses the call.

@@ -53,6 +53,7 @@ impl Case {
         let words: Vec<_> = line.split(' ').map(Bytes::from).collect();
         let (command, rights) = (Command::resolve(&words).unwrap(), Rights::all("default"));
         let facts = Facts {
+            is_numbered: false,
             node: &self.node,
             kind: self.kind,
             database: 0,

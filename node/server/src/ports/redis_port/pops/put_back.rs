@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::access::Credential;
+use kelp_raft::shard::Target;
 use kelp_redis::{Reply, Request};
+use kelp_seams::mutant;
 use tokio::sync::watch;
 
 use super::inverse::{has_elements, inverse};
@@ -18,18 +20,20 @@ use crate::base::task;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::answer::apply_failure;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::shard::outcome_at_owner;
+use crate::ports::relay::{Fate, execute_once};
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A push that was not executed is tried for this long, in which an operator can bring back a
 /// majority. No new pops are executed meanwhile, so the elements that wait do not grow in number.
-const RETRY_TIME_MAX: Duration = Duration::from_hours(24);
+pub(in crate::ports::redis_port) const RETRY_TIME_MAX: Duration = Duration::from_hours(24);
 /// About as long as an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long a node that stops waits for elements to be put back: several elections.
+/// How long a node that stops, or an earlier pop, waits for elements to be put back: several elections.
 const STOP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The reply to a pop, with elements that are no longer stored.
@@ -53,16 +57,22 @@ pub(in crate::ports::redis_port) struct Abandoned {
     pub(crate) waiting: BTreeMap<u32, (u64, Arc<Call>)>,
     /// The replies that were not written, by their slots.
     pub(crate) popped: BTreeMap<u64, Popped>,
+    /// Its later pops in other shards.
+    pub(crate) relayed: Option<PutBacks>,
 }
 
-/// The running tasks: each holds a receiver.
+/// Keeps its [`PutBacks`] from finishing.
+pub(in crate::ports::redis_port) type Hold = watch::Receiver<()>;
+
+/// The work that may still put elements back.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct PutBacks(watch::Sender<()>);
 
 impl Popped {
-    /// Returns `None` if there would be nothing to put back.
+    /// Returns `None` if there would be nothing to put back, or if that is for the relaying node.
     pub(in crate::ports::redis_port) fn of(call: &Arc<Call>, reply: &Bytes) -> Option<Self> {
-        has_elements(&call.request.commands[0], reply).then(|| Self {
+        let is_own = call.number.is_none() || mutant!("serving_node_puts_back");
+        (is_own && has_elements(&call.request.commands[0], reply)).then(|| Self {
             call: Arc::clone(call),
             reply: reply.clone(),
         })
@@ -79,7 +89,7 @@ impl Popped {
             .spawn(async move { self.push(&shared).await });
     }
 
-    async fn push(mut self, context: &RedisContext) {
+    pub(in crate::ports::redis_port) async fn push(mut self, context: &RedisContext) {
         let Call {
             database, request, ..
         } = &*self.call;
@@ -91,6 +101,7 @@ impl Popped {
                 request: Request::command(command, request.version),
                 // The user may be gone, or may only pop.
                 credential: Credential::Node,
+                number: None,
             };
             if let Err(error) = push_chunk(context, &call).await {
                 warn_of_loss(&error);
@@ -116,6 +127,10 @@ impl Abandoned {
             while !self.waiting.is_empty() {
                 self.take_outcomes(&shared).await;
             }
+            if let Some(relayed) = &self.relayed {
+                let _done_or_out_of_order =
+                    tokio::time::timeout(STOP_TIME_MAX, relayed.0.closed()).await;
+            }
             for popped in self.popped.into_values().rev() {
                 popped.push(&shared).await;
             }
@@ -139,6 +154,10 @@ impl Abandoned {
 }
 
 impl PutBacks {
+    pub(in crate::ports::redis_port) fn hold(&self) -> Hold {
+        self.0.subscribe()
+    }
+
     /// Waits for the running tasks, before the node stops.
     pub(in crate::ports::redis_port) async fn finish(&self) {
         let finished = tokio::time::timeout(STOP_TIME_MAX, self.0.closed());
@@ -147,10 +166,13 @@ impl PutBacks {
         }
     }
 
-    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+    pub(in crate::ports::redis_port) fn spawn(
+        &self,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
         // Without a runtime the node has stopped.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            let running = self.0.subscribe();
+            let running = self.hold();
             runtime.spawn(task::boxed(async move {
                 work.await;
                 drop(running);
@@ -164,6 +186,9 @@ async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
     let clock = &context.port.clock;
     let end = clock.monotonic() + RETRY_TIME_MAX;
     loop {
+        if let Some(result) = push_elsewhere(context, call).await {
+            return result;
+        }
         let outcome = outcome_at_owner(context, call, Purpose::Detached).await?;
         if !was_not_executed(&outcome) || clock.monotonic() >= end {
             let executed = context.executed(outcome, Purpose::Detached).await;
@@ -171,6 +196,33 @@ async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+}
+
+/// Pushes under a number. `None` if this shard has the key, or the other one takes no numbers.
+async fn push_elsewhere(context: &RedisContext, call: &Call) -> Option<Result<()>> {
+    let target = Target::of_key(call.database, &call.request.commands[0][2]);
+    let (command, _) = call.command(&context.replica().raft).ok()?;
+    let pushed = async {
+        loop {
+            match execute_once(
+                &context.port,
+                &context.services.relay,
+                target,
+                command.clone(),
+            )
+            .await?
+            {
+                Fate::Cancelled => tokio::time::sleep(RETRY_PAUSE).await,
+                Fate::Executed(reply) => return Some(Failure::of_reply(&reply)),
+                Fate::Other(reply) => return Some(apply_failure(&reply)),
+            }
+        }
+    };
+    let late = |_| Some(Some(Failure::of("its shard does not answer")));
+    let failure = tokio::time::timeout(RETRY_TIME_MAX, pushed)
+        .await
+        .unwrap_or_else(late)?;
+    Some(failure.map_or(Ok(()), Err))
 }
 
 fn was_not_executed(outcome: &WriteOutcome) -> bool {
@@ -181,6 +233,6 @@ fn was_not_executed(outcome: &WriteOutcome) -> bool {
     }
 }
 
-fn warn_of_loss(error: &Failure) {
+pub(in crate::ports::redis_port) fn warn_of_loss(error: &Failure) {
     tracing::warn!(%error, "an element that was popped for a closed Redis connection may be lost");
 }

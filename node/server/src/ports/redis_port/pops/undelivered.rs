@@ -81,6 +81,7 @@ mod tests {
             database: 0,
             request: Request::command(vec!["lpop".into(), "q".into()], RespVersion::V2),
             credential: Credential::Node,
+            number: None,
         });
         let reply = Bytes::from("$1\r\na\r\n");
         let (mut slots, mut output) = (ReplyOrder::default(), Output::default());

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kelp_raft::shard::PublishCount;
 use kelp_raft::{GroupId, RELAY_FEATURES, Revision, Role, StateView};
 use kelp_redis::Reply;
+use kelp_seams::mutant;
 use tokio::time::{sleep, timeout};
 
 use super::{RETRY_PAUSE, peer_streams};
@@ -32,6 +33,7 @@ pub(crate) async fn announce_counts(context: Arc<RedisContext>) {
         // A linearizable view has the entries of all former leaders.
         if status.role == Role::Leader
             && announced != now
+            && !mutant!("leader_sends_no_count")
             && raft.features() >= RELAY_FEATURES
             && let Ok(view) = context.view().await
             && let Some(count) = load(&context, view).await

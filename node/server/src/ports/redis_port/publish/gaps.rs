@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kelp_raft::shard::PublishCount;
 use kelp_raft::{GroupId, Revision};
-use kelp_seams::Monotonic;
+use kelp_seams::{Monotonic, mutant};
 
 use super::{BACKLOG_BYTES_MAX, EntryPart, bytes_of};
 use crate::base::lock::lock;
@@ -73,6 +73,9 @@ impl Gaps {
     /// Takes a count that this node has asked for. The first one has the entries before its start.
     pub(crate) fn compare(&mut self, registry: &Registry, count: PublishCount) {
         let is_first = !self.0.contains_key(&count.shard);
+        if !is_first && mutant!("leader_sends_no_count") {
+            return;
+        }
         self.expect(
             registry,
             count,

@@ -29,7 +29,7 @@ use crate::observe::RequestKind;
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::blocking::wait_for_element;
+use crate::ports::redis_port::blocking::{Permits, wait_for_element};
 use crate::ports::redis_port::changes::changes;
 use crate::ports::redis_port::connection::{Input, blocking_bytes};
 use crate::ports::redis_port::execute::Call;
@@ -234,13 +234,19 @@ fn block_now(parts: &mut Parts, mark: Mark, call: Arc<Call>, relayed: Option<Box
     );
     let route = mark.command.map(|command| command.route);
     let is_watch = route == Some(Route::Node(NodeCommand::Changes));
+    let relay = parts
+        .connection
+        .numbers
+        .as_ref()
+        .zip(parts.connection.signals.clone());
+    let permits = relay.map(|(numbers, signals)| Arc::new(Permits::new(signals, numbers.waited)));
     let work = async move {
         let executed = if let Some(relayed) = relayed {
             Box::pin(relayed.block(&client, &call, interrupted)).await?
         } else if is_watch {
             changes(&context, &client, &call, interrupted).await?
         } else {
-            wait_for_element(&context, &client, &call, interrupted).await?
+            wait_for_element(&context, &client, &call, permits, interrupted).await?
         };
         let reply = executed.map(|executed| executed.reply);
         Ok(PutBack {

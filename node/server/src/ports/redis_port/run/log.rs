@@ -287,9 +287,16 @@ pub(crate) fn enqueue(
 ) {
     let deadline = parts.write_deadline();
     let credential = parts.connection.login.gate.log_credential();
+    let numbers = parts
+        .connection
+        .numbers
+        .as_deref()
+        .filter(|_| operations.len() == 1 && mark.wait != Wait::Chunk);
     let encode = |buffer: &mut bytes::BytesMut| {
         for operation in operations {
-            let head = operation.head(database);
+            let head = operation
+                .head(database)
+                .numbered(numbers.map(|own| own.of(mark.slot)));
             head.encode_into(operation.body_bytes(), buffer);
             operation.encode_body_into(buffer);
         }

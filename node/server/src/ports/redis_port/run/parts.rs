@@ -95,6 +95,9 @@ impl Parts {
             is_major: false,
             is_relayed: false,
         };
+        if let Some(numbers) = &mut self.connection.numbers {
+            numbers.slot = mark.slot;
+        }
         self.pass.last_command = command;
         self.replies.memory.in_flight_bytes += mark.held_bytes;
         if self.replies.slots.len() == 1 {

@@ -124,6 +124,7 @@ impl Pops {
             waiting: waiting.cold_collect(),
             mailbox: Arc::clone(parts.lane.mailbox()),
             popped: std::mem::take(parts.replies.slots.undelivered_mut()).into_popped(),
+            relayed: parts.connection.relayed_pops.take(),
         };
         abandoned.put_back(&parts.context);
     }

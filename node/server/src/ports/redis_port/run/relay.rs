@@ -1,4 +1,4 @@
-//! The commands of a connection that other shards execute, in strict order with all its others.
+//! The commands of a connection that other shards execute. Only `lanes` lets them pass its others.
 //!
 //! ```text
 //! for one other shard      collects in a batch, which starts when all earlier commands are answered
@@ -9,51 +9,62 @@
 //! A command is checked when it arrives, and again on its view or in apply. One that fails there
 //! is repeated only if no later command of its pipeline can have run.
 
+mod batch;
+pub(crate) mod lanes;
+mod round;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use kelp_raft::GroupId;
 use kelp_raft::shard::{Coverage, Target};
 use kelp_redis::Reply;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{DirectCommand, NodeCommand, Route};
 use kelp_redis::table::Flag;
 use kelp_seams::mutant;
-use kelp_wire::{RespArguments, RespVersion};
 
 use super::blocking::block;
 use super::incoming::Incoming;
 use super::parts::Parts;
-use super::pops::{finish_pop, guarded};
 use super::transaction::{WATCH, finish_transaction};
 use super::view::scan::scan_all_shards;
 use crate::observe::RequestKind;
-use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::order::{RunKey, Turn};
-use crate::ports::redis_port::plan::{Plan, has_block_option};
-use crate::ports::redis_port::relay::{PREAMBLE, Relayed, spread_of};
+use crate::ports::redis_port::plan::{Place, Plan};
+use crate::ports::redis_port::relay::{Relayed, may_block, spread_of, starts_now};
 use crate::ports::redis_port::shard::redirection;
 use crate::ports::redis_port::state::Queued;
 use crate::ports::relay::Exchange;
 use crate::ports::shard::{Locality, Owner, is_spread};
 
+use batch::Batch;
+use lanes::{Lanes, RespOrder};
+pub(crate) use round::take_preamble;
+use round::turn_back;
+
 #[derive(Default)]
 pub(crate) struct Relay {
-    /// `None` also while a task waits for its next replies.
-    batch: Option<Box<Batch>>,
+    /// Those for whose next replies no task waits. Several only with `lanes`.
+    batches: Vec<Batch>,
+    lanes: Option<Box<Lanes>>,
+    /// That of the command that was admitted last.
+    lane: Option<GroupId>,
     kept: Option<Box<Kept>>,
 }
 
-struct Batch {
-    turn: Turn,
-    relayed: Relayed,
-    /// The commands without a reply; never empty.
-    commands: VecDeque<(Mark, Arc<Call>)>,
-    has_started: bool,
+/// What the order says of a command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admitted {
+    Yes,
+    /// It must be presented again.
+    Later,
+    Refused,
 }
 
 /// The last command, which follows its slot if this shard turns out not to serve that.
@@ -65,14 +76,87 @@ struct Kept {
 }
 
 impl Relay {
-    /// Sees each command before it starts, if there are several shards.
+    /// Orders a command, if there are several shards.
     #[inline(never)]
-    pub(crate) fn prepare(
+    pub(crate) fn admit(
         &mut self,
         parts: &mut Parts,
         plan: Plan,
         incoming: &mut Incoming<'_, '_>,
-    ) {
+    ) -> Admitted {
+        let (command, next_reply) = (incoming.command, parts.replies.slots.next_reply());
+        let slot = incoming
+            .mark
+            .map_or(parts.replies.slots.next_slot(), |mark| mark.slot);
+        self.lane = self.lane_of(parts, plan, command, slot);
+        let turn = match (self.lane, plan.place) {
+            (Some(_), _) => Turn::With(RunKey::Lanes),
+            (None, Place::Shard(target)) => turn_in_shard(parts, command, target),
+            (None, _) => Turn::Pipelined,
+        };
+        let awaited = self
+            .lanes
+            .as_ref()
+            .zip(self.lane)
+            .map_or(0, |(lanes, lane)| lanes.awaited_by(lane, command));
+        if !parts.order.admits(turn, &parts.replies.slots)
+            || !parts.order.admits_after(awaited, &parts.replies.slots)
+        {
+            return Admitted::Later;
+        }
+        if let Some(lanes) = &mut self.lanes {
+            if lanes.is_stopped(self.lane, command) {
+                lanes.note_refusal(parts);
+                let mark = incoming.open(parts);
+                parts.refuse_behind_lane(mark, self.lane.is_none());
+                return Admitted::Refused;
+            }
+            lanes.note(self.lane, command, slot, next_reply);
+        }
+        self.prepare(parts, plan, incoming);
+        Admitted::Yes
+    }
+
+    /// See [`Parts::end_failed_pipeline`].
+    #[inline]
+    pub(crate) fn input_begins(&mut self, parts: &Parts) {
+        if let Some(lanes) = &mut self.lanes
+            && parts.replies.slots.len() == 0
+            && parts.replies.memory.output.is_empty()
+        {
+            lanes.resume(parts.context.port.clock.monotonic());
+        }
+    }
+
+    /// `None` if the command is ordered. A relayed session keeps the order in which it gets its commands.
+    fn lane_of(
+        &mut self,
+        parts: &Parts,
+        plan: Plan,
+        command: &Command,
+        slot: u64,
+    ) -> Option<GroupId> {
+        let has_lanes =
+            parts.context.order == RespOrder::Slot || mutant!("write_passes_other_lane");
+        if !has_lanes || parts.connection.hops > 0 || parts.connection.is_cluster() {
+            return None;
+        }
+        let shards = || parts.context.replica().raft.shard_state();
+        match (
+            &mut self.lanes,
+            parts.order.open_batch(&parts.replies.slots),
+        ) {
+            (None, _) => self.lanes = Some(Box::new(Lanes::new(shards()?, slot))),
+            // It may join that batch, and otherwise waits for it.
+            (Some(_), Some(RunKey::Shard(_))) => return None,
+            (Some(lanes), None) if matches!(plan.place, Place::Shard(_)) => lanes.follow(shards()?),
+            (Some(_), _) => {}
+        }
+        self.lanes.as_ref()?.of(plan, command)
+    }
+
+    /// Completes a script, and keeps a command whose slot may move.
+    fn prepare(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
         if incoming.command.group == Group::Scripting && !parts.connection.is_cluster() {
             complete_script(parts, plan.locality, incoming);
         }
@@ -85,23 +169,17 @@ impl Relay {
         }
     }
 
-    /// The order has admitted the command, so an open batch is for its shard.
+    /// Starts the command that was admitted last.
     pub(crate) fn start(
         &mut self,
         parts: &mut Parts,
-        mut mark: Mark,
+        mark: Mark,
         command: &Command,
         words: Vec<Bytes>,
         target: Target,
     ) {
-        let call = parts.connection.single_call(words);
-        let Some(batch) = &mut self.batch else {
-            return self.send_elsewhere(parts, mark, command, call, target);
-        };
-        mark.is_relayed = true;
-        parts.take_turn(mark, batch.turn);
-        batch.relayed.push(Arc::clone(&call));
-        batch.commands.push_back((mark, call));
+        let (call, lane) = (parts.connection.single_call(words), self.lane);
+        self.send_elsewhere(parts, mark, command, call, target, lane);
     }
 
     /// Lets a command with nothing executed behind it follow its slot.
@@ -141,48 +219,54 @@ impl Relay {
 
     #[inline]
     pub(crate) fn has_work(&self) -> bool {
-        self.batch.is_some() || self.kept.is_some()
+        !self.batches.is_empty() || self.kept.is_some()
     }
 
-    /// Starts the batch, or asks for its next replies once the client has read the last ones.
+    /// Starts the batches, or asks for their next replies once the client has read the last ones.
     #[inline(never)]
     pub(crate) fn advance(&mut self, parts: &mut Parts) {
         let next_reply = parts.replies.slots.next_reply();
         self.kept.take_if(|kept| kept.slot < next_reply);
-        let is_due = self.batch.is_some() && parts.order.close_batch(&parts.replies.slots);
-        let may_serve = parts.replies.memory.may_serve() || parts.replies.memory.output.is_empty();
-        let Some(mut batch) = self
-            .batch
-            .take_if(|batch| is_due && may_serve && batch.commands[0].0.slot == next_reply)
-        else {
-            return;
-        };
-        if !std::mem::replace(&mut batch.has_started, true)
-            && parts.replies.pipeline.has_failed_before(next_reply)
-        {
-            return batch
-                .commands
-                .into_iter()
-                .for_each(|(mark, _)| parts.refuse_behind_failure(mark));
+        if !self.batches.is_empty() {
+            parts.order.close_batch(&parts.replies.slots);
         }
-        let step = async move { (batch.next_replies().await, batch) };
-        parts.spawn(step.boxed(), |parts, (replies, mut batch)| {
-            for ((mark, call), result) in batch.commands.drain(..replies.len()).zip(replies) {
-                answer_relayed(parts, mark, result);
-                invalidate(parts, mark.command, &call.request.commands[0]);
+        while let Some(at) = self.batches.iter().position(|batch| batch.is_due(parts)) {
+            let mut batch = self.batches.swap_remove(at);
+            if batch
+                .starts_at
+                .take()
+                .is_some_and(|slot| parts.replies.pipeline.has_failed_before(slot))
+            {
+                for (mark, _) in batch.commands {
+                    parts.refuse_behind_failure(mark);
+                }
+                continue;
             }
-            if !batch.commands.is_empty() {
-                parts.hand_to(|own: &mut Self, _| own.batch = Some(batch));
-                parts.connection.client.wake();
-            }
-        });
+            let step = async move {
+                batch.relayed.advance().await;
+                batch
+            };
+            parts.spawn(step.boxed(), |parts, mut batch| {
+                parts.hand_to(|own: &mut Self, parts| {
+                    batch.answer(parts, own.lanes.as_deref_mut());
+                    if !batch.commands.is_empty() {
+                        own.batches.push(batch);
+                    }
+                    if !own.batches.is_empty() {
+                        parts.connection.client.wake();
+                    }
+                });
+            });
+        }
     }
 
     /// Sends a command that this shard has refused to the owner of `target`, if it was kept.
     fn follow_slot(&mut self, parts: &mut Parts, mark: Mark, target: Target) -> Option<()> {
         let Kept { call, queue, .. } = *self.kept.take_if(|kept| kept.slot == mark.slot)?;
         let command = mark.command?;
-        if command.is_exec() {
+        if parts.connection.numbers.is_some() {
+            turn_back(parts, mark, target);
+        } else if command.is_exec() {
             exec_elsewhere(parts, mark, &call, queue, target, None);
         } else if starts_now(command, &call.request.commands[0]) {
             return None;
@@ -191,7 +275,7 @@ impl Relay {
         } else if is_spread(call.database, command, &call.request.commands[0]) {
             spread(parts, mark, command, call.request.commands[0].clone());
         } else {
-            self.send_elsewhere(parts, mark, command, call, target);
+            self.send_elsewhere(parts, mark, command, call, target, None);
         }
         Some(())
     }
@@ -203,61 +287,70 @@ impl Relay {
         command: &Command,
         call: Arc<Call>,
         target: Target,
+        lane: Option<GroupId>,
     ) {
-        let mut relayed = relayed(parts, &mut mark, target, &call);
-        if let turn @ Turn::With(_) = turn_in_shard(parts, command, target) {
-            parts.take_turn(mark, turn);
-            let commands = [(mark, call)].into();
-            self.batch = Some(Box::new(Batch {
-                turn,
-                relayed,
-                commands,
-                has_started: false,
-            }));
+        if parts.connection.numbers.is_some() {
+            turn_back(parts, mark, target);
+        } else if is_batched(command) {
+            mark.is_relayed = true;
+            let batch = self.batch_for(parts, mark, target, lane);
+            batch.relayed.push(command, Arc::clone(&call), target);
+            hold_if_pop(parts, &mut batch.relayed, command);
+            batch.commands.push_back((mark, call));
         } else if may_block(command, &call.request.commands[0]) {
+            let mut relayed = relayed(parts, &mut mark, target, &call);
+            hold_if_pop(parts, &mut relayed, command);
             mark.kind = RequestKind::Wait;
             block(parts, mark, call, Some(relayed.into()));
         } else {
-            let (context, words) = (Arc::clone(&parts.context), call.request.commands[0].clone());
-            let work = async move { guarded(context, call, relayed.next().await) };
-            parts.alone(mark, work, move |parts, result| {
-                finish_pop(parts, mark, result);
-                invalidate(parts, mark.command, &words);
-            });
+            let mut relayed = relayed(parts, &mut mark, target, &call);
+            parts.alone(
+                mark,
+                async move { relayed.next().await },
+                move |parts, result| {
+                    answer_relayed(parts, mark, result);
+                    invalidate(parts, mark.command, &call.request.commands[0]);
+                },
+            );
         }
+    }
+
+    /// The order has admitted the command, so it belongs to the open run, if there is one.
+    fn batch_for(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        target: Target,
+        lane: Option<GroupId>,
+    ) -> &mut Batch {
+        let key = parts
+            .order
+            .open_batch(&parts.replies.slots)
+            .unwrap_or_else(|| match lane {
+                Some(_) => RunKey::Lanes,
+                None => RunKey::Shard(owner_of(parts, target)),
+            });
+        parts.take_turn(mark, Turn::With(key));
+        if let Some(at) = self.batches.iter().position(|batch| batch.lane == lane) {
+            return &mut self.batches[at];
+        }
+        let lanes = self.lanes.as_ref().filter(|_| lane.is_some());
+        self.batches.push_mut(Batch {
+            lane,
+            starts_at: Some(lanes.map_or(mark.slot, |lanes| lanes.ordered_until)),
+            relayed: relayed_of(parts),
+            commands: VecDeque::new(),
+        })
     }
 }
 
 /// The turn of a command for another shard.
-pub(crate) fn turn_in_shard(parts: &Parts, command: &Command, target: Target) -> Turn {
+fn turn_in_shard(parts: &Parts, command: &Command, target: Target) -> Turn {
     if is_batched(command) {
         Turn::With(RunKey::Shard(owner_of(parts, target)))
     } else {
         Turn::Alone
     }
-}
-
-/// Takes the [`PREAMBLE`] of another node, which has no reply.
-#[cold]
-pub(crate) fn take_preamble(
-    parts: &mut Parts,
-    name: &[u8],
-    arguments: RespArguments<'_>,
-) -> Option<()> {
-    let state = arguments
-        .get(1)
-        .filter(|_| parts.connection.hops > 0 && name == PREAMBLE)?;
-    let [database, is_v3, is_transaction] = state.try_into().ok()?;
-    parts.connection.database = database;
-    parts.connection.version = if is_v3 == 1 {
-        RespVersion::V3
-    } else {
-        RespVersion::V2
-    };
-    if is_transaction == 1 {
-        parts.connection.transaction.begin().ok()?;
-    }
-    Some(())
 }
 
 pub(crate) fn spread(
@@ -289,6 +382,9 @@ pub(crate) fn spread(
 
 /// The keys stay watched in the serving session, as long as its exchange is open.
 pub(crate) fn watch_elsewhere(parts: &mut Parts, mut mark: Mark, call: Arc<Call>, target: Target) {
+    if parts.connection.numbers.is_some() {
+        return turn_back(parts, mark, target);
+    }
     let mut relayed = relayed(parts, &mut mark, target, &call);
     relayed.pin(
         parts
@@ -323,6 +419,9 @@ pub(crate) fn exec_elsewhere(
     if exchange.is_none() && !call.request.watches.is_empty() {
         return parts.answer(mark, Ok(Reply::NullArray));
     }
+    if parts.connection.numbers.is_some() {
+        return turn_back(parts, mark, target);
+    }
     let mut relayed = relayed(parts, &mut mark, target, call);
     relayed.pin(exchange);
     parts.alone(
@@ -353,14 +452,30 @@ fn complete_script(parts: &mut Parts, locality: Locality, incoming: &mut Incomin
     }
 }
 
+/// A call that travels alone.
 fn relayed(parts: &Parts, mark: &mut Mark, target: Target, call: &Arc<Call>) -> Relayed {
     mark.is_relayed = true;
-    Relayed::new(
-        &parts.context,
-        parts.connection.origin(),
-        target,
+    let mut relayed = relayed_of(parts);
+    relayed.push(
+        mark.command.expect("it has a plan"),
         Arc::clone(call),
-    )
+        target,
+    );
+    relayed
+}
+
+fn relayed_of(parts: &Parts) -> Relayed {
+    let mut relayed = Relayed::new(&parts.context, parts.connection.origin());
+    relayed.is_no_touch = parts.connection.client.details().no_touch;
+    relayed
+}
+
+/// A node that stops waits for its elements, and so do the earlier ones of its connection.
+fn hold_if_pop(parts: &mut Parts, relayed: &mut Relayed, command: &Command) {
+    if command.pop().is_some() && relayed.holds.is_empty() {
+        let own = parts.connection.relayed_pops.get_or_insert_default();
+        relayed.holds = vec![parts.context.put_backs.hold(), own.hold()];
+    }
 }
 
 fn owner_of(parts: &Parts, target: Target) -> Owner {
@@ -384,40 +499,7 @@ fn invalidate(parts: &Parts, command: Option<&Command>, arguments: &[Bytes]) {
     }
 }
 
-impl Batch {
-    /// Waits for one reply, and adds those that have arrived behind it.
-    async fn next_replies(&mut self) -> Vec<Result<Executed>> {
-        let (mut replies, mut bytes) = (vec![self.relayed.next().await], 0);
-        while replies.len() < self.commands.len()
-            && bytes < SMALL_REPLY_BYTES
-            && let Some(result) = self.relayed.next().now_or_never()
-        {
-            bytes += result.as_ref().map_or(0, |own| own.reply.len());
-            replies.push(result);
-        }
-        replies
-    }
-}
-
-/// Pops go alone, so that a task outlives the connection and puts their elements back.
 fn is_batched(command: &Command) -> bool {
-    command.pop().is_none()
-        && !command.has(Flag::Blocking)
+    !command.has(Flag::Blocking)
         && !matches!(command.route, WATCH | Route::Node(NodeCommand::Changes))
-}
-
-fn may_block(command: &Command, arguments: &[Bytes]) -> bool {
-    match command.route {
-        Route::BlockingIfAsked => has_block_option(arguments.iter()),
-        route => matches!(
-            route,
-            Route::Blocking(_) | Route::Node(NodeCommand::Changes)
-        ),
-    }
-}
-
-/// Whether it may have waited for what is new since its arrival, which another shard cannot know.
-fn starts_now(command: &Command, arguments: &[Bytes]) -> bool {
-    command.route == Route::Node(NodeCommand::Changes)
-        || (command.route == Route::BlockingIfAsked && arguments.iter().any(|word| word == "$"))
 }

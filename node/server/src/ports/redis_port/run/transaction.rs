@@ -162,8 +162,12 @@ impl Exec {
         let exchange = exchange.filter(|exchange| exchange.origin == parts.connection.origin());
         let target = match Locality::of_transaction(slots, self.call.database, &self.call.request) {
             Locality::Elsewhere(target) => target,
-            // The exchange decides, and not the target.
-            _ if exchange.is_some() => Target::FirstShard,
+            // A split was aborted under its WATCH, which this node has then relayed to itself.
+            _ if exchange.is_some()
+                && let Some(watch) = self.call.request.watches.first() =>
+            {
+                Target::of_key(watch.database, &watch.key)
+            }
             Locality::MayMove => {
                 return parts.hand_to(|relay: &mut Relay, parts| {
                     relay.keep(parts, self.mark, Arc::clone(&self.call), self.queue.clone());

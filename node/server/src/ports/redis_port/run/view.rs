@@ -169,6 +169,7 @@ impl View {
                     database,
                     request: Request::command(vec!["get".into(), key], mark.version),
                     credential: parts.connection.login.gate.actor().credential,
+                    number: None,
                 };
                 self.serve_request(parts, mark, Arc::new(call), view);
             }

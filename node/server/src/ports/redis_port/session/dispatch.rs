@@ -8,12 +8,12 @@ use super::{guard, obstacles, rights, sentinel_mode};
 use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::order::Turn;
-use crate::ports::redis_port::plan::{Passed, Place, plan};
+use crate::ports::redis_port::plan::{Passed, plan};
 use crate::ports::redis_port::record::record;
 use crate::ports::redis_port::run::Runners;
 use crate::ports::redis_port::run::incoming::Incoming;
 use crate::ports::redis_port::run::parts::Parts;
-use crate::ports::redis_port::run::relay::{take_preamble, turn_in_shard};
+use crate::ports::redis_port::run::relay::{Admitted, take_preamble};
 
 /// Takes a command of length `bytes`. `None`: nothing has happened, and it must be presented again.
 #[inline]
@@ -79,17 +79,15 @@ pub(super) fn start(
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
     // Only a batch decides by the next command. Other turns are taken when the command starts.
-    let turn = match plan.place {
-        Place::Shard(target) => turn_in_shard(parts, incoming.command, target),
-        _ => Turn::Pipelined,
-    };
-    parts
-        .order
-        .admits(turn, &parts.replies.slots)
-        .then_some(())?;
     if has_shards {
         // Before the record: it may turn EVALSHA into the EVAL that is executed.
-        runners.relay.prepare(parts, plan, incoming);
+        match runners.relay.admit(parts, plan, incoming) {
+            Admitted::Yes => {}
+            Admitted::Later => return None,
+            Admitted::Refused => return Some(()),
+        }
+    } else if !parts.order.admits(Turn::Pipelined, &parts.replies.slots) {
+        return None;
     }
     record(parts, plan, incoming);
     runners.start(parts, plan, incoming);

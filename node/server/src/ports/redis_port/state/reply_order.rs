@@ -309,6 +309,7 @@ mod tests {
             database: 0,
             request: Request::command(vec!["time".into()], RespVersion::V2),
             credential: Credential::Node,
+            number: None,
         });
         let mut order = ReplyOrder::default();
         let first = order.open_command();

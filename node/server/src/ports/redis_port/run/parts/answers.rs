@@ -9,10 +9,10 @@ use kelp_redis::command::{Command, Group};
 use kelp_wire::{RespEncoder, RespLimits, Status};
 
 use super::Parts;
-use crate::observe::CommandResult;
+use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::Shortage;
-use crate::ports::failure::{Effect, Failure, Result};
+use crate::ports::failure::{Effect, Failure, PORT_ERROR, Result};
 use crate::ports::redis_port::answer::{Answer, put_outcome, write_failure};
 use crate::ports::redis_port::execute::Executed;
 use crate::ports::redis_port::long_trial::shortage_failure;
@@ -28,7 +28,7 @@ const USUAL_REPLY_BYTES: usize = RespLimits::LARGE.bulk_bytes_max;
 /// A reply up to this size is always kept. All commands in flight then have at most 4 MiB.
 const SHORT_REPLY_BYTES: usize = 1 << 10;
 
-const BEHIND: &str = "LOADING an earlier command of this pipeline has failed; not executed";
+const BEHIND: &str = "an earlier command of this pipeline has failed; not executed";
 
 impl Parts {
     pub(crate) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
@@ -201,7 +201,20 @@ impl Parts {
         if self.replies.pipeline.note_refusal(now) && !self.lane.replica().leadership.is_lost() {
             self.connection.client.quit();
         }
-        Failure::of(BEHIND).caused_by(Status::Unavailable)
+        let failure = Failure::unavailable(BEHIND);
+        if self.context.outage.reconnects() {
+            failure.into_loading()
+        } else {
+            failure
+        }
+    }
+
+    /// Refuses a command behind a lane that has failed. One that `is_ordered` stops all later ones.
+    pub(crate) fn refuse_behind_lane(&mut self, mark: Mark, is_ordered: bool) {
+        if is_ordered {
+            self.stop_pipeline(mark);
+        }
+        self.reject(mark, Failure::unavailable(BEHIND).into_loading());
     }
 
     pub(crate) fn refuse_behind_failure(&mut self, mut mark: Mark) {
@@ -223,6 +236,17 @@ impl Parts {
             (Effect::Unknown | Effect::Executed, false) if mark.is_relayed => {
                 // A later write could pass it through another node of that shard.
                 self.connection.client.quit();
+                self.append_error(mark, failure, result);
+            }
+            (Effect::Unknown, false)
+                if mark.kind == RequestKind::Write
+                    && self.facts().slots.is_some()
+                    && !self.connection.is_cluster() =>
+            {
+                // A later write could pass it in another shard.
+                self.connection.client.quit();
+                let now = self.now();
+                self.replies.pipeline.fail(mark.slot, now, |_| false);
                 self.append_error(mark, failure, result);
             }
             (Effect::Final, _) | (_, false) => self.append_error(mark, failure, result),
@@ -270,8 +294,14 @@ impl Parts {
     fn append_error(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
         self.context.metrics.count_cause(failure.cause());
         self.context.statistics.count_error(&failure);
+        let is_marked = self.connection.numbers.is_some()
+            && (failure.is_in_doubt() || failure.cause().is_transient());
         self.append(mark, result, |out| {
+            let start = out.len();
             Reply::from(failure).encode_into(mark.version, out);
+            if is_marked {
+                out[start] = PORT_ERROR;
+            }
         });
     }
 

@@ -1,0 +1,41 @@
+//! The start and the early end of a round, in the session that serves another node.
+
+use kelp_raft::shard::Target;
+use kelp_wire::RespArguments;
+
+use crate::ports::failure::PORT_ERROR;
+use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::relay::preamble::{self, Preamble};
+use crate::ports::redis_port::run::parts::Parts;
+
+/// Takes the [`Preamble`] of another node, which has no reply.
+#[cold]
+pub(crate) fn take_preamble(
+    parts: &mut Parts,
+    name: &[u8],
+    arguments: RespArguments<'_>,
+) -> Option<()> {
+    let connection = &mut parts.connection;
+    let argument = arguments
+        .get(1)
+        .filter(|_| connection.hops > 0 && name == preamble::NAME);
+    let preamble = Preamble::decode(argument?)?;
+    (connection.database, connection.version) = (preamble.database, preamble.version);
+    connection.numbers = preamble
+        .numbers(parts.replies.slots.next_slot())
+        .map(Box::new);
+    connection.client.details().no_touch = preamble.is_no_touch;
+    if preamble.is_transaction {
+        connection.transaction.begin().ok()?;
+    }
+    Some(())
+}
+
+/// Ends a numbered round at a command of another shard. Nothing behind it has been parsed.
+pub(super) fn turn_back(parts: &mut Parts, mark: Mark, target: Target) {
+    parts.connection.client.quit();
+    parts.answer_copy(
+        mark,
+        &[&[PORT_ERROR], target.to_string().as_bytes(), b"\r\n"].concat(),
+    );
+}
