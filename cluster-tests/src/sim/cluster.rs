@@ -1,7 +1,7 @@
 //! A simulated cluster: machines, network, time, and a supervisor that restarts exited nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use kelp_raft::{MemberChange, NodeId, RaftStatus, Role};
@@ -109,6 +109,17 @@ impl Cluster {
     /// The machine of all clients.
     pub fn clients(&self) -> &Machine {
         &self.clients
+    }
+
+    /// Starts `task` on the machine of all clients. The receiver gets its result in a later tick.
+    pub fn spawn_client<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> mpsc::Receiver<T> {
+        let (sender, receiver) = mpsc::channel();
+        self.clients
+            .spawn(async move { drop(sender.send(task.await)) });
+        receiver
     }
 
     /// All nodes, by id.

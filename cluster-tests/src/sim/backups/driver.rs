@@ -1,7 +1,6 @@
 //! Advances the clusters and their targets tick by tick.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use kelp_seams::{Clock, WallMillis};
@@ -136,11 +135,7 @@ impl Driver {
         &mut self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (sender, receiver) = mpsc::channel();
-        self.site
-            .cluster
-            .clients()
-            .spawn(async move { drop(sender.send(task.await)) });
+        let receiver = self.site.cluster.spawn_client(task);
         self.wait(|_| {
             receiver
                 .try_recv()

@@ -1,6 +1,6 @@
 //! A world with shards: what follows each of its ticks, and how scripts wait.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::shard::FIRST_SHARD;
@@ -132,11 +132,7 @@ impl Sharded {
         name: &str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (sender, receiver) = mpsc::channel();
-        self.world
-            .cluster
-            .clients()
-            .spawn(async move { drop(sender.send(task.await)) });
+        let receiver = self.world.cluster.spawn_client(task);
         self.wait(|_| Ok(receiver.try_recv().map_err(|_| format!("no end of {name}"))))
     }
 

@@ -80,11 +80,8 @@ impl World {
     pub(super) fn last_reads(&mut self) -> Result<(), Failure> {
         self.note("last reads");
         for workload in self.workloads.clone() {
-            let (done, receiver) = std::sync::mpsc::channel();
             let reads = workload.last_reads(&self.env.of(&*workload));
-            self.cluster.clients().spawn(async move {
-                drop(done.send(reads.await));
-            });
+            let receiver = self.cluster.spawn_client(reads);
             let mut outcome = None;
             let mut answered = None;
             // Keep waiting while reads make progress.
