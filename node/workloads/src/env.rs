@@ -23,6 +23,9 @@ pub struct ClientHost(pub u8);
 /// The transport of a host.
 pub type Transports = Arc<dyn Fn(ClientHost) -> Arc<dyn Transport> + Send + Sync>;
 
+/// The node to whose Redis port a host has last connected, if that is not the one that it dialled.
+pub type ReachedNodes = Box<dyn Fn(ClientHost) -> Option<NodeId> + Send + Sync>;
+
 /// The inputs of an [`Env`].
 pub struct EnvParts {
     /// The network, as each host sees it.
@@ -69,6 +72,15 @@ struct Shared {
     deltas: AtomicI64,
     may_lose_watches: AtomicBool,
     watch_losses: OnceLock<WatchLosses>,
+    reached_nodes: OnceLock<ReachedNodes>,
+    splits: Mutex<Option<Splits>>,
+}
+
+/// The splits that can have moved the keys.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Splits {
+    pub(crate) count: u32,
+    pub(crate) is_pending: bool,
 }
 
 impl Env {
@@ -89,6 +101,8 @@ impl Env {
             deltas: AtomicI64::new(0),
             may_lose_watches: AtomicBool::new(false),
             watch_losses: OnceLock::new(),
+            reached_nodes: OnceLock::new(),
+            splits: Mutex::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -175,6 +189,28 @@ impl Env {
 
     pub(crate) fn may_lose_watches(&self) -> bool {
         self.shared.may_lose_watches.load(Ordering::Relaxed)
+    }
+
+    /// For transports that redirect connections. Only the first call counts.
+    pub fn set_reached_nodes(&self, nodes: ReachedNodes) {
+        self.shared.reached_nodes.get_or_init(|| nodes);
+    }
+
+    pub(crate) fn reached_node(&self, host: ClientHost) -> Option<NodeId> {
+        self.shared.reached_nodes.get()?(host)
+    }
+
+    /// Records whether a split is pending. A run with shards also calls it before its clients start.
+    pub fn set_splitting(&self, is_pending: bool) {
+        let mut splits = lock(&self.shared.splits);
+        let splits = splits.get_or_insert_default();
+        splits.count += u32::from(is_pending && !splits.is_pending);
+        splits.is_pending = is_pending;
+    }
+
+    /// `None` in a run without shards.
+    pub(crate) fn splits(&self) -> Option<Splits> {
+        *lock(&self.shared.splits)
     }
 
     /// Records that `node` has no serving process now.

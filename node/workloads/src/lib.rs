@@ -54,12 +54,12 @@ use futures_util::future::BoxFuture;
 use kelp_history::{Call, Finding};
 
 pub use bulk::{Bulk, BulkOptions};
-pub use env::{ClientHost, Env, EnvParts, Transports};
+pub use env::{ClientHost, Env, EnvParts, ReachedNodes, Transports};
 pub use factory::ClientFactory;
 pub use random::Random;
 pub use raw::put_or_get;
 pub use redis::{RedisClient, RedisConnection, RedisError, RespValue};
-pub use redis_port::{ListResult, ListStep, all as of_redis_port};
+pub use redis_port::{JOBS, ListResult, ListStep, all as of_redis_port, large_jobs};
 pub use steady::NAME as STEADY;
 pub use tally::{Counts, Tally};
 pub use target::{Addresses, Target};
@@ -124,12 +124,13 @@ pub fn general() -> Vec<Arc<dyn Workload>> {
     ]
 }
 
-/// The workload of this name: one of [`all`], `ttl` or `mutex`. Those two need TTLs that count
-/// elapsed time, which is not promised if all machines reboot, as they do in the simulator.
+/// The workload of this name: one of [`all`], [`JOBS`], `ttl` or `mutex`. The last two need TTLs that
+/// count elapsed time, which is not promised if all machines reboot, as they do in the simulator.
 pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
     all()
         .into_iter()
         .chain(redis_port::timed())
+        .chain([redis_port::jobs()])
         .find(|workload| workload.name() == name)
 }
 

@@ -206,6 +206,11 @@ impl RedisConnection {
         self.stream.write_all(&bytes).await
     }
 
+    /// Ends the server's input. Replies can still arrive.
+    pub(crate) async fn close_sending(&mut self) -> std::io::Result<()> {
+        self.stream.shutdown().await
+    }
+
     /// The next reply or message. Cancel-safe.
     pub async fn reply(&mut self) -> std::io::Result<RespValue> {
         // Buffered bytes count as sent, because they may go out later.

@@ -33,6 +33,8 @@ use crate::lock;
 use crate::{Env, Violation, Workload, final_reads};
 use call::Recorded;
 pub use lists::{ListResult, ListStep};
+use queues::jobs::Jobs;
+pub use queues::jobs::NAME as JOBS;
 use session::Session;
 
 /// Keeps a last read far below the limits of a transaction.
@@ -54,6 +56,19 @@ pub fn all() -> Vec<Arc<dyn Workload>> {
 /// The workload of large writes.
 pub(crate) fn fresh() -> Arc<dyn Workload> {
     Arc::new(Runner::<fresh::Fresh>::default())
+}
+
+/// The workload of workers that may lose no job, for clusters with shards.
+pub(crate) fn jobs() -> Arc<dyn Workload> {
+    Arc::new(Runner::<Jobs>::default())
+}
+
+/// The workload [`JOBS`] with jobs of up to 1 MiB, for workers whose nodes all relay.
+pub fn large_jobs() -> Arc<dyn Workload> {
+    Arc::new(Runner(Arc::new(Shared {
+        state: Mutex::new(Jobs::up_to(1 << 20)),
+        ..Shared::default()
+    })))
 }
 
 /// The workloads that measure TTLs with the clock of the clients.
@@ -160,12 +175,17 @@ impl<T: Traffic> Workload for Runner<T> {
     }
 
     fn check(&self, calls: &[Recorded]) -> Result<(), Finding> {
-        let own = calls.iter().filter_map(|call| match &call.operation {
-            Operation::Redis { workload, request } if workload == T::NAME => {
-                Some(call::decode(request, call).map(|request| (request, call)))
-            }
-            _ => None,
-        });
-        T::check(own.collect::<Result<_, _>>()?)
+        check::<T>(calls)
     }
+}
+
+/// Checks the calls of one workload.
+fn check<T: Traffic>(calls: &[Recorded]) -> Result<(), Finding> {
+    let own = calls.iter().filter_map(|call| match &call.operation {
+        Operation::Redis { workload, request } if workload == T::NAME => {
+            Some(call::decode(request, call).map(|request| (request, call)))
+        }
+        _ => None,
+    });
+    T::check(own.collect::<Result<_, _>>()?)
 }

@@ -4,6 +4,9 @@
 //! A subscriber may miss the end of a stream, because its node or the publisher's may fail. It must
 //! not see a gap. After the faults, a last message on each open stream must reach every subscriber
 //! that is still connected.
+//!
+//! Each shard has a log, and so a stream, of its own. With shards, a subscriber that is still connected
+//! must therefore get all acknowledged messages of the logs, before any last message reveals a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,8 +25,13 @@ const IDLE: Duration = Duration::from_millis(500);
 /// It leaves a node that answers none of this many, which is longer than most faults last.
 const PINGS_MAX: u32 = 20;
 
+/// It writes, so its message goes through the log.
+const SCRIPT: &str = "redis.call('INCR',KEYS[1]);return(redis.call('PUBLISH',ARGV[1],ARGV[2]))";
+
 #[derive(Default)]
 pub(super) struct PubSub {
+    /// With shards, the acknowledged messages of the logs, and when they were sent.
+    logged: Vec<(Id, u64)>,
     /// The stopped publishers, with their client numbers.
     publishers: Vec<(usize, Session)>,
     /// The connections that were open at the stop.
@@ -36,6 +44,10 @@ pub(super) enum Request {
     Publish {
         id: Id,
         stream: Stream,
+    },
+    /// It is not sent. The message may be in the log of either side of a split.
+    Unplaced {
+        id: Id,
     },
     /// It is not sent. Its reply has the messages of a subscriber since its last such call.
     Received {
@@ -54,7 +66,14 @@ struct Message {
 #[serde(rename_all = "lowercase")]
 pub(super) enum Stream {
     Log,
-    Connection { client: usize, link: usize },
+    /// The log that has the keys after so many splits.
+    Shard(u32),
+    /// One message whose log is not known.
+    Unplaced(Id),
+    Connection {
+        client: usize,
+        link: usize,
+    },
 }
 
 struct Subscriber {
@@ -64,6 +83,8 @@ struct Subscriber {
     confirmed: u64,
     /// The messages that are not in the history yet.
     received: Vec<Id>,
+    /// Those that are.
+    recorded: BTreeSet<Id>,
 }
 
 impl Traffic for PubSub {
@@ -83,7 +104,12 @@ impl Traffic for PubSub {
             // A connection that needs no majority stays with an isolated node.
             if number == 1 {
                 for _ in 0..3 {
-                    publish_in_log(&mut session).await;
+                    let sent = session.now_millis();
+                    if let Some(id) = publish_in_log(&mut session).await
+                        && session.env.splits().is_some()
+                    {
+                        shared.lock().logged.push((id, sent));
+                    }
                 }
             }
         }
@@ -94,6 +120,7 @@ impl Traffic for PubSub {
         if shared.lock().subscribers.is_empty() {
             return Some(());
         }
+        expect_logged(shared, session).await;
         let mut last = BTreeSet::from([publish_in_log(session).await?]);
         let healthy = session.env.healthy_nodes();
         let publishers = std::mem::take(&mut shared.lock().publishers);
@@ -124,6 +151,11 @@ impl Traffic for PubSub {
                 Request::Publish { id, stream } => {
                     let call = Call::of(call)?;
                     messages.insert(id, Message { stream, call });
+                }
+                Request::Unplaced { id } => {
+                    if let Some(message) = messages.get_mut(&id) {
+                        message.stream = Stream::Unplaced(id);
+                    }
                 }
                 Request::Received {
                     subscriber,
@@ -162,13 +194,48 @@ async fn publish(session: &mut Session, client: usize) -> Option<Id> {
 }
 
 async fn publish_in_log(session: &mut Session) -> Option<Id> {
-    let (id, stream) = (session.env.next_delta(), Stream::Log);
-    let commands = multi([&format!("PUBLISH @news {id}"), "INCR @pubsub/count"].map(command));
-    let parse = |reply: &RespValue| number::<usize>(items(reply)?.first()?);
+    let (id, splits) = (session.env.next_delta(), session.env.splits());
+    let stream = splits.map_or(Stream::Log, |splits| Stream::Shard(splits.count));
+    let is_script = splits.is_some() && session.rng().chance(700);
+    let commands = if is_script {
+        vec![command(&format!(
+            "EVAL {SCRIPT} 1 @pubsub/count @news {id}"
+        ))]
+    } else {
+        multi([&format!("PUBLISH @news {id}"), "INCR @pubsub/count"].map(command))
+    };
+    let parse = |reply: &RespValue| {
+        number::<usize>(if is_script {
+            reply
+        } else {
+            items(reply)?.first()?
+        })
+    };
     let outcome = session
         .call(Request::Publish { id, stream }, &commands, parse)
         .await;
+    // With an unknown outcome, it can still follow its key in a later split.
+    let may_follow = matches!(outcome, Outcome::Unknown(_)) || session.env.splits() != splits;
+    if splits.is_some_and(|splits| splits.is_pending || may_follow) {
+        session.end(session.begin(&Request::Unplaced { id }), &Outcome::Done(()));
+    }
     outcome.done().map(|_| id)
+}
+
+/// Each subscriber must get the logged messages since its subscription, or be closed.
+async fn expect_logged(shared: &Shared<PubSub>, session: &mut Session) {
+    let logged = std::mem::take(&mut shared.lock().logged);
+    let mut subscribers = std::mem::take(&mut shared.lock().subscribers);
+    for subscriber in &mut subscribers {
+        let due = logged
+            .iter()
+            .filter(|(_, sent)| *sent > subscriber.confirmed);
+        let missing = &due.map(|(id, _)| *id).collect::<BTreeSet<_>>() - &subscriber.recorded;
+        if !missing.is_empty() && session.env.healthy_nodes().contains(&subscriber.link.node) {
+            subscriber.expect(session, missing).await;
+        }
+    }
+    shared.lock().subscribers = subscribers;
 }
 
 /// Receives messages until the connection fails or the clients stop.
@@ -191,6 +258,7 @@ async fn subscribe(shared: &Shared<PubSub>, session: &mut Session) -> Option<()>
         link,
         confirmed: session.now_millis(),
         received: Vec::new(),
+        recorded: BTreeSet::new(),
     };
     let open = subscriber.listen(session).await;
     subscriber.record(session);
@@ -228,7 +296,7 @@ impl Subscriber {
                 Err(NoReply::Timeout) => {
                     let reason = format!(
                         "message {first} never arrived at a subscriber of node {}",
-                        self.link.node
+                        self.link.reached
                     );
                     session.env.report(Anomaly::LostDelivery, reason);
                     return None;
@@ -255,6 +323,7 @@ impl Subscriber {
             subscriber: self.id,
             confirmed: self.confirmed,
         });
+        self.recorded.extend(&self.received);
         session.end(call, &Outcome::Done(std::mem::take(&mut self.received)));
     }
 }

@@ -6,6 +6,7 @@
 //! A timeout or a later push would hide a lost wake-up. So one client waits without a timeout, on a
 //! queue that gets one element. If the reply is late, the connection is kept until all faults end.
 
+pub(super) mod jobs;
 mod worker;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -101,20 +102,7 @@ impl Traffic for Queues {
     async fn last_read(shared: &Shared<Self>, session: &mut Session) -> Option<()> {
         finish_late_waits(shared, session).await;
         let keys: Vec<_> = shared.lock().keys.iter().cloned().collect();
-        for keys in keys.chunks(KEYS_PER_LAST_READ) {
-            let reads = keys.iter().flat_map(|key| {
-                ["", "/moved"].map(|suffix| command(&format!("LRANGE @{key}{suffix} 0 -1")))
-            });
-            let commands = multi(reads);
-            let parse = |reply: &RespValue| {
-                let lists = items(reply).filter(|lists| lists.len() == 2 * keys.len())?;
-                lists.iter().map(numbers).collect::<Option<Vec<_>>>()
-            };
-            session
-                .call(Request::Read(keys.to_vec()), &commands, parse)
-                .await
-                .done()?;
-        }
+        read_queues(session, &keys).await?;
         // Only now is it certain that the cluster serves.
         if let Some(key) = shared.lock().lost_wake_up.take() {
             let reason = format!("a client still waits for {key}, after a push was acknowledged");
@@ -159,6 +147,24 @@ impl Traffic for Queues {
         }
         Ok(())
     }
+}
+
+async fn read_queues(session: &mut Session, keys: &[String]) -> Option<()> {
+    for keys in keys.chunks(KEYS_PER_LAST_READ) {
+        let reads = keys.iter().flat_map(|key| {
+            ["", "/moved"].map(|suffix| command(&format!("LRANGE @{key}{suffix} 0 -1")))
+        });
+        let commands = multi(reads);
+        let parse = |reply: &RespValue| {
+            let lists = items(reply).filter(|lists| lists.len() == 2 * keys.len())?;
+            lists.iter().map(numbers).collect::<Option<Vec<_>>>()
+        };
+        session
+            .call(Request::Read(keys.to_vec()), &commands, parse)
+            .await
+            .done()?;
+    }
+    Some(())
 }
 
 /// Returns whether it was acknowledged.

@@ -59,6 +59,8 @@ pub(super) struct Session {
 /// An open connection.
 pub(super) struct Link {
     pub(super) node: NodeId,
+    /// The node at its other end, which differs if the transport has redirected it.
+    pub(super) reached: NodeId,
     connection: RedisConnection,
     prefix: String,
 }
@@ -223,6 +225,7 @@ impl Session {
         let dialled = RedisConnection::dial(&*transport, &endpoint, target, deadline).await;
         let mut link = Link {
             node,
+            reached: self.env.reached_node(self.host).unwrap_or(node),
             connection: dialled.map_err(|error| error.text)?,
             prefix: target.prefix.clone(),
         };
@@ -322,6 +325,11 @@ impl Link {
         reply
             .map_err(|_| NoReply::Timeout)?
             .map_err(|_| NoReply::Closed)
+    }
+
+    /// Ends the node's input. If the connection has failed, the next `receive` says so.
+    pub(super) async fn close_sending(&mut self, deadline: Instant) {
+        drop(timeout_at(deadline, self.connection.close_sending()).await);
     }
 
     /// Sends PING, so that a machine that has lost the connection resets it.

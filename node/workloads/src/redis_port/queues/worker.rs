@@ -76,7 +76,7 @@ async fn pop(session: &mut Session, link: &mut Link, key: &str) -> Outcome<Vec<I
         return link.no_reply();
     };
     match session.outcome(&replies, taken) {
-        Outcome::Unknown(reason) if is_still_up(session, link.node, began).await => {
+        Outcome::Unknown(reason) if is_still_up(session, link.reached, began).await => {
             Outcome::Refused(format!(
                 "{reason}; the node went on, so it must keep the element"
             ))
