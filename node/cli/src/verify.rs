@@ -239,10 +239,8 @@ impl VerifyArgs {
                 prefix: format!("kelp-verify/{{{name}}}/"),
                 database: self.database,
                 redis_database: self.database,
-                // After a split or a replacement, a client does not know which node it reaches.
-                reports_down: is_own
-                    && shards == 1
-                    && self.sequence() != Some(Sequence::Replacement),
+                // After a replacement, a client does not know which node it reaches.
+                reports_down: is_own && self.sequence() != Some(Sequence::Replacement),
                 stale_reads: self.self_test.then_some(SELF_TEST_AGE),
                 ..Target::default()
             },

@@ -37,8 +37,7 @@ const CATALOG: [(&str, Port); 22] = [
     ("redis-fresh", Port::Redis),
 ];
 
-/// Its subscribers would stay on the old shard. It allows no gap, and a message for another shard
-/// is lost if its sender fails first.
+/// The workload that release 0.3.0 did not run with shards. The name stays for compatibility.
 pub const NOT_THROUGH_SPLITS: &str = "redis-pubsub";
 
 /// The names that Jepsen's users know.

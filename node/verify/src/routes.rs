@@ -3,6 +3,7 @@
 //! A connection to one of those goes, in turns, to that node and to the one at the same place in each
 //! shard that may have the keys. So the checks cover the relay, and notice if parent and child both serve.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,8 +12,10 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::BoxFuture;
 use kelp_client::{BoxStream, Datagrams, Listener, TokioTransport, Transport};
 use kelp_server::base::lock::lock;
+use kelp_wire::NodeId;
 use kelp_workloads::ClientHost;
 
+use crate::fault::NewShard;
 use crate::watch_losses::Losses;
 
 /// The client ports of a shard's nodes, and then their Redis ports.
@@ -24,6 +27,8 @@ pub(crate) struct Routes {
     shards: Mutex<Vec<Ports>>,
     /// The members, once they differ from the first nodes.
     successors: Mutex<Ports>,
+    /// The nodes that splits have added, by their Redis ports.
+    new_nodes: Mutex<BTreeMap<String, u16>>,
     turn: AtomicUsize,
     pub(crate) losses: Mutex<Losses>,
 }
@@ -37,6 +42,7 @@ impl Routes {
             first,
             shards: Mutex::default(),
             successors: Mutex::default(),
+            new_nodes: Mutex::default(),
             turn: AtomicUsize::new(0),
             losses: Mutex::default(),
         }
@@ -44,6 +50,19 @@ impl Routes {
 
     pub(crate) fn lead_to(&self, shards: Vec<Ports>) {
         *lock(&self.shards) = shards;
+    }
+
+    pub(crate) fn add_nodes(&self, new: &NewShard) {
+        lock(&self.new_nodes).extend(new.redis.iter().cloned().zip(new.ids.iter().copied()));
+    }
+
+    /// The added node to which `host` has last connected.
+    pub(crate) fn new_node_of(&self, host: ClientHost) -> Option<NodeId> {
+        let losses = lock(&self.losses);
+        lock(&self.new_nodes)
+            .get(losses.address_of(host)?)
+            .copied()
+            .map(NodeId::new)
     }
 
     pub(crate) fn replace_first(&self, members: Ports) {

@@ -90,6 +90,9 @@ pub async fn run_with(
     let sequence = stress.and_then(|own| Some((own.sequence?, own.calm)));
     let keys_move = plan.shards > 1 || matches!(sequence, Some((Sequence::Replacement, _)));
     let env = environment(keys_move, servers, &routes, &rng, stopped);
+    if plan.shards > 1 {
+        env.set_splitting(false);
+    }
     let run = Run {
         plan,
         servers,
@@ -179,6 +182,8 @@ fn environment(
         clock: Arc::new(SystemClock::new()),
         stop: stopped,
     });
+    let reached = Arc::clone(routes);
+    env.set_reached_nodes(Box::new(move |host| reached.new_node_of(host)));
     let routes = Arc::clone(routes);
     env.explain_lost_watches(Box::new(move |host, watched| {
         lock(&routes.losses).cause(host, watched)
@@ -277,9 +282,6 @@ impl Run<'_> {
                 "Workloads that need the other port: {}.",
                 lacking_port.join(", ")
             ));
-        }
-        if self.plan.shards > 1 {
-            untested.push("Messages, which can be lost between shards.".to_owned());
         }
         let absent = FaultKind::ALL
             .into_iter()

@@ -31,6 +31,10 @@ impl Losses {
         self.addresses.insert(host.0, address.to_owned());
     }
 
+    pub(crate) fn address_of(&self, host: ClientHost) -> Option<&String> {
+        self.addresses.get(&host.0)
+    }
+
     pub(crate) fn begin_split(&mut self) {
         self.split_count += 1;
         self.begin(WatchLoss::Split(self.split_count), Ports::new());
@@ -59,7 +63,7 @@ impl Losses {
 
     /// The latest cause that can have struck the connection of `host` since `watched`.
     pub(crate) fn cause(&self, host: ClientHost, watched: Monotonic) -> Option<WatchLoss> {
-        let address = self.addresses.get(&host.0)?;
+        let address = self.address_of(host)?;
         let applies = |window: &&Window| {
             window.end.is_none_or(|end| end >= watched) && !window.spared.contains(address)
         };

@@ -5,8 +5,7 @@ use std::time::Duration;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_history::History;
 use kelp_verify::{
-    Conclusion, FaultKind, NOT_THROUGH_SPLITS, Nemesis, Plan, Servers, Stress, SurveyError,
-    Verdict, select,
+    Conclusion, FaultKind, Nemesis, Plan, Servers, Stress, SurveyError, Verdict, select,
 };
 use kelp_workloads::Target;
 use tokio::runtime::Builder;
@@ -230,17 +229,8 @@ impl Session<'_> {
             };
             Failure::usage(format!("--workloads: {name} needs {needed}"))
         })?;
-        if options.shards > 1 {
-            if options
-                .workloads
-                .iter()
-                .any(|name| name == NOT_THROUGH_SPLITS)
-            {
-                return Err(Failure::usage(format!(
-                    "--workloads: {NOT_THROUGH_SPLITS} does not go with --shards"
-                )));
-            }
-            workloads.chosen.retain(|name| *name != NOT_THROUGH_SPLITS);
+        if options.shards > 1 && workloads.chosen.contains(&"redis-queues") {
+            workloads.chosen.push(kelp_workloads::JOBS);
         }
         if options.target.stale_reads.is_some() {
             target.push_str(", with stale reads checked as linearizable");

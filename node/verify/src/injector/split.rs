@@ -27,8 +27,10 @@ impl Injector<'_> {
     ) -> Option<Servers> {
         let routes = self.routes;
         lock(&routes.losses).begin_split();
+        self.env.set_splitting(true);
         let (from, planned) = (self.env.now(), self.nemesis.split().await);
         let new = planned.map_err(|problem| self.give_up(problem)).ok()?;
+        routes.add_nodes(&new);
         routes.lead_to(vec![
             self.servers.ports(),
             [&new.endpoints[..], &new.redis].concat(),
@@ -45,6 +47,7 @@ impl Injector<'_> {
             self.strike(&fault, &View::new()).await;
         }
         let child = self.child(&new).await;
+        self.env.set_splitting(false);
         let parent = child.map(|child| std::mem::replace(&mut self.servers, child));
         routes.lead_to(vec![self.servers.ports()]);
         let effect = parent.as_ref().map(|_| "the keys moved".to_owned());
