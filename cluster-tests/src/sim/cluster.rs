@@ -297,6 +297,12 @@ impl Cluster {
         }
     }
 
+    /// Removes the machine of a node that is off, for good.
+    pub fn destroy(&mut self, id: NodeId) {
+        self.nodes.remove(&id);
+        self.departed.insert(id);
+    }
+
     /// Freezes or resumes the process of a node.
     pub fn freeze(&mut self, id: NodeId, frozen: bool) {
         self.note("node", format_args!("n{id} frozen: {frozen}"));

@@ -276,6 +276,8 @@ impl SimNode {
         let phase = Arc::new(Mutex::new(Phase::Starting));
         let (stop, stopped) = oneshot::channel();
         let mut extras = NodeExtras::default();
+        extras.holds_upgrade = self.setup.knobs.holds_upgrade;
+        extras.resp_order = self.setup.knobs.resp_order;
         let schedule = lock(&self.setup.backups).clone();
         extras.backups = schedule.map(|own| own.of_node(options.cluster, self.id, &seams));
         machine.spawn(run_node(

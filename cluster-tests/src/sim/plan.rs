@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::features::KNOWN_FEATURES;
-use kelp_server::node::EntryLimits;
+use kelp_server::node::{EntryLimits, RespOrder};
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;
@@ -341,6 +341,8 @@ fn knobs(rng: &SimRng) -> Knobs {
             flush_bytes: kibibytes(&[4, 16, 64, 1_024]),
         },
         features: KNOWN_FEATURES,
+        holds_upgrade: false,
+        resp_order: RespOrder::default(),
         entries: entries(rng),
         disk_speed: *rng.pick(&[DiskSpeed::FAST, DiskSpeed::FAST, DiskSpeed::SLOW]),
         drift_ppm_max: *rng.pick(&[0, 100, 500, 10_000]),

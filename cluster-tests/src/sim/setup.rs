@@ -10,7 +10,7 @@ use std::time::Duration;
 use kelp_raft::{
     ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
 };
-use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, TelemetryMode};
+use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, RespOrder, TelemetryMode};
 use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
 
@@ -79,6 +79,10 @@ pub struct Knobs {
     pub retention: LogRetention,
     /// The feature versions that the initial binaries support.
     pub features: KnownFeatures,
+    /// The option `hold_upgrade`.
+    pub holds_upgrade: bool,
+    /// The option `resp_order`.
+    pub resp_order: RespOrder,
     /// Limits on log entries in flight.
     pub entries: EntryLimits,
     /// How fast disks are between faults.

@@ -7,6 +7,7 @@
 //!                                    -> Groups: the newest state of each shard, and its invariants
 //!                                    <- Board <- clients, which follow MOVED or use the relay
 //!        -> end: calm, power cut of all nodes, last reads, the history against each log
+//!        -> relay, rejoin: a scripted fault in the cluster at rest
 //! ```
 
 mod backups;
@@ -16,9 +17,13 @@ mod end;
 mod faults;
 mod groups;
 mod listings;
+mod loads;
 mod log_check;
 pub(super) mod mutants;
 mod operator;
+mod pipelines;
+mod rejoin;
+mod relay;
 mod repeats;
 mod router;
 mod scripts;
@@ -27,11 +32,12 @@ mod suspension;
 mod tables;
 mod throughput;
 mod traffic;
+mod upgrade;
 
 use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
-use kelp_server::node::EntryLimits;
+use kelp_server::node::{EntryLimits, RespOrder};
 
 use super::backups::Schedule;
 use super::plan::Plan;
@@ -40,6 +46,9 @@ use sharded::Sharded;
 
 /// The share of the runs of [`ShardRun::Split`] that have faults.
 const FAULTS_PERMILLE: u64 = 800;
+
+/// The share of the runs of `Split` and `Relay` that begin with a held upgrade.
+const HELD_PERMILLE: u64 = 200;
 
 /// A kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -54,6 +63,8 @@ pub enum ShardRun {
     Throughput,
     /// Splits of a cluster that takes backups. Each shard is restored, and pods ask the wrong shards.
     Backups,
+    /// Single faults of the relay, after which each reply is known.
+    Relay,
 }
 
 impl ShardRun {
@@ -65,7 +76,7 @@ impl ShardRun {
                 SimRng::new(seed).fork("has faults").chance(FAULTS_PERMILLE)
             }
             Self::Growth => true,
-            Self::Suspension | Self::Throughput => false,
+            Self::Suspension | Self::Throughput | Self::Relay => false,
         };
         plan.faults = faults::KINDS.into_iter().filter(|_| has_faults).collect();
         plan.workloads.clear();
@@ -84,7 +95,13 @@ impl ShardRun {
         match self {
             Self::Growth => knobs.wire = false,
             Self::Throughput => throughput::prepare(knobs),
-            Self::Split | Self::Suspension | Self::Backups => {}
+            Self::Split | Self::Relay => {
+                let rng = SimRng::new(seed).fork("relay");
+                knobs.resp_order = *rng.pick(&[RespOrder::Connection, RespOrder::Slot]);
+                knobs.holds_upgrade = rng.chance(HELD_PERMILLE);
+            }
+            Self::Suspension => knobs.holds_upgrade = seed.is_multiple_of(2),
+            Self::Backups => {}
         }
         plan
     }
@@ -93,7 +110,8 @@ impl ShardRun {
     pub(super) fn run(self, plan: &Plan, trace: &Trace) -> Outcome {
         // Enough tags for some in each shard.
         let (script, tag_count): (fn(&mut Sharded) -> _, _) = match self {
-            Self::Split => (scripts::split, 16),
+            Self::Split => (scripts::split_with_relay, 16),
+            Self::Relay => (relay::all, 8),
             Self::Backups => (backups::split, 16),
             Self::Suspension => (suspension::hold, 8),
             Self::Growth => (scripts::growth, 64),

@@ -60,6 +60,8 @@ pub struct World {
     pub(super) cluster: Cluster,
     /// Those of each shard that has run.
     invariants: BTreeMap<GroupId, Invariants>,
+    /// A shard whose log a recovery has ended.
+    unchecked: Option<GroupId>,
     finder: Finder,
     /// The number of process exits already inspected.
     ends_seen: usize,
@@ -121,6 +123,7 @@ impl World {
         Self {
             plan,
             finder: Finder::default(),
+            unchecked: None,
             ends_seen: 0,
             invariants: [(FIRST_SHARD, Invariants::new(cluster.trace().clone()))].into(),
             cluster,

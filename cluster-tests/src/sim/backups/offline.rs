@@ -101,7 +101,7 @@ pub(in crate::sim) fn verify(store: Frozen, shard: GroupId) -> Result<Verdict, R
 }
 
 /// The files of a stopped node, after `kelp recover --unsafe`.
-pub(super) fn recover(
+pub(in crate::sim) fn recover(
     disk: &SimDisk,
     node: NodeId,
     now: WallMillis,
@@ -124,7 +124,7 @@ pub(super) fn recover(
 }
 
 /// Puts `files` onto an empty disk.
-pub(super) fn install(files: &dyn Vfs, disk: &SimDisk) {
+pub(in crate::sim) fn install(files: &dyn Vfs, disk: &SimDisk) {
     copy_files(files, disk, Path::new(DIRECTORY)).expect("neither disk fails");
     disk.sync_dir(Path::new("/")).expect("it does not fail");
     disk.finish_all();

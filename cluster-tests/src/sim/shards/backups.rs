@@ -12,7 +12,8 @@ use crate::sim::states::{Held, difference, records};
 use crate::sim::{Failure, lock};
 
 pub(super) fn split(run: &mut Sharded) -> Result<(), Failure> {
-    scripts::split(run)?;
+    scripts::prepare(run)?;
+    scripts::split(run, |_| Ok(()))?;
     for shard in run.shards() {
         check_restore(run, shard)?;
         for node in run.members(shard) {

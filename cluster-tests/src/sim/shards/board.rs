@@ -40,6 +40,7 @@ pub(super) struct Notes {
     /// For the report.
     pub(super) counters: BTreeMap<String, u64>,
     process_count: u32,
+    key_count: u32,
 }
 
 /// Something that a client has seen.
@@ -85,6 +86,13 @@ impl Board {
         let mut notes = self.notes();
         notes.process_count += 1;
         ProcessId::new(notes.process_count)
+    }
+
+    /// A key, or the start of some, that no other client has.
+    pub(super) fn new_key(&self, name: &str, tag: &str) -> String {
+        let mut notes = self.notes();
+        notes.key_count += 1;
+        format!("{name}/{}{tag}", notes.key_count)
     }
 
     pub(super) fn is_stopped(&self) -> bool {

@@ -33,7 +33,7 @@ impl Sharded {
             history.with_calls(|calls| calls.iter().filter(|call| call.reply().is_some()).count())
                 >= ACKNOWLEDGED_MIN
         })?;
-        self.board.notes().is_stopped = true;
+        self.stop_clients()?;
         // A restart could hide a task that is stuck, and a rest could hide a missing sync.
         if self.rng.chance(700) {
             self.settle()?;
@@ -49,6 +49,17 @@ impl Sharded {
         self.last_reads()?;
         self.check_logs()?;
         self.check_history()
+    }
+
+    /// Stops all clients, and checks those that a restart of their nodes would excuse.
+    pub(super) fn stop_clients(&mut self) -> Result<(), Failure> {
+        self.board.notes().is_stopped = true;
+        self.finish_loads()?;
+        let Some(result) = self.pipelines.take() else {
+            return Ok(());
+        };
+        self.receive("the pipelines", &result)?
+            .map_err(Failure::Demand)
     }
 
     /// Waits until nothing is left of any split, and the replicas of each shard are equal.
@@ -127,18 +138,20 @@ impl Sharded {
         Ok(())
     }
 
-    fn last_reads(&mut self) -> Result<(), Failure> {
-        let mut reader = Traffic::new(self.router("last reads", Duration::from_secs(5)));
-        let tags = self.board.tags.clone();
-        self.complete("the last reads", async move {
-            for tag in tags {
+    pub(super) fn last_reads(&mut self) -> Result<(), Failure> {
+        let read = |tag: String| {
+            let mut reader =
+                Traffic::new(self.router(&format!("last reads {tag}"), Duration::from_secs(5)));
+            async move {
                 for prefix in PREFIXES {
                     while !reader.read(&format!("{prefix}{tag}")).await {
                         tokio::time::sleep(POLL).await;
                     }
                 }
             }
-        })
+        };
+        let reads = futures_util::future::join_all(self.board.tags.iter().cloned().map(read));
+        self.complete("the last reads", reads).map(drop)
     }
 
     fn check_logs(&self) -> Result<(), Failure> {
@@ -154,7 +167,7 @@ impl Sharded {
         Ok(())
     }
 
-    fn check_history(&mut self) -> Result<(), Failure> {
+    pub(super) fn check_history(&mut self) -> Result<(), Failure> {
         let history = &self.board.history;
         for name in ["append", "counter"] {
             let workload = workload::named(name).expect("it is a general workload");

@@ -146,6 +146,13 @@ impl Faults {
             }));
     }
 
+    /// Brings the next fault at a random time forward, to within `time_max`.
+    pub(super) fn strike_soon(&mut self, now: Monotonic, time_max: Duration) {
+        if self.are_on() {
+            self.next_random = Some(now + self.rng.duration(Duration::ZERO, time_max));
+        }
+    }
+
     /// Ends all faults with the next step, for good.
     pub(super) fn end(&mut self) {
         self.kinds.clear();

@@ -29,8 +29,10 @@ pub(super) struct Router {
     connections: BTreeMap<SocketAddr, RedisConnection>,
 }
 
+pub(super) type Answer = Result<RespValue, Unserved>;
+
 /// Why a command has no reply of its own.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Unserved {
     /// It was not executed.
     Refused(String),
@@ -64,11 +66,7 @@ impl Router {
     }
 
     /// Sends a command about `key` to its shard.
-    pub(super) async fn call(
-        &mut self,
-        key: &str,
-        command: &[&str],
-    ) -> Result<RespValue, Unserved> {
+    pub(super) async fn call(&mut self, key: &str, command: &[&str]) -> Answer {
         let mut node = self.node_of(key);
         self.routes.remove(&slot(key));
         for _ in 0..REDIRECTIONS_MAX {
@@ -89,11 +87,7 @@ impl Router {
     }
 
     /// Like `call`, or through the ordinary port of any node.
-    pub(super) async fn call_or_relay(
-        &mut self,
-        key: &str,
-        command: &[&str],
-    ) -> Result<RespValue, Unserved> {
+    pub(super) async fn call_or_relay(&mut self, key: &str, command: &[&str]) -> Answer {
         if self.rng.chance(500) {
             return self.call(key, command).await;
         }
@@ -101,22 +95,13 @@ impl Router {
     }
 
     /// Sends a pipeline to the ordinary port of `node`, and returns its last reply.
-    pub(super) async fn relay(
-        &mut self,
-        node: NodeId,
-        commands: &[&[&str]],
-    ) -> Result<RespValue, Unserved> {
+    pub(super) async fn relay(&mut self, node: NodeId, commands: &[&[&str]]) -> Answer {
         let reply = self.call_port(address(node, RESP_PORT), commands).await;
         reply.inspect(|_| self.board.count("replies of the ordinary port"))
     }
 
     /// Sends a command about `key` to one node. The run checks that the node may execute it.
-    pub(super) async fn call_about(
-        &mut self,
-        node: NodeId,
-        key: &str,
-        command: &[&str],
-    ) -> Result<RespValue, Unserved> {
+    pub(super) async fn call_about(&mut self, node: NodeId, key: &str, command: &[&str]) -> Answer {
         let began = self.board.now();
         let reply = self.call_node(node, command).await?;
         if !matches!(reply, RespValue::Error(_)) {
@@ -132,50 +117,65 @@ impl Router {
     }
 
     /// Sends a command to one node. An error that no fault explains is returned as a reply.
-    pub(super) async fn call_node(
-        &mut self,
-        node: NodeId,
-        command: &[&str],
-    ) -> Result<RespValue, Unserved> {
+    pub(super) async fn call_node(&mut self, node: NodeId, command: &[&str]) -> Answer {
         self.call_port(address(node, CLUSTER_PORT), &[command])
             .await
     }
 
-    async fn call_port(
-        &mut self,
-        node: SocketAddr,
-        commands: &[&[&str]],
-    ) -> Result<RespValue, Unserved> {
+    /// Sends a pipeline to the ordinary port of `node`. Spaces divide the words of each line.
+    pub(super) async fn pipeline(&mut self, node: NodeId, lines: &[String]) -> Vec<Answer> {
+        let words: Vec<Vec<_>> = lines.iter().map(|line| line.split(' ').collect()).collect();
+        let commands: Vec<_> = words.iter().map(Vec::as_slice).collect();
+        self.exchange(address(node, RESP_PORT), &commands).await
+    }
+
+    async fn call_port(&mut self, node: SocketAddr, commands: &[&[&str]]) -> Answer {
+        self.exchange(node, commands)
+            .await
+            .pop()
+            .expect("a pipeline has commands")
+    }
+
+    async fn exchange(&mut self, node: SocketAddr, commands: &[&[&str]]) -> Vec<Answer> {
         let deadline = Instant::now() + self.time_limit;
         let mut connection = if let Some(connection) = self.connections.remove(&node) {
             connection
         } else {
             let (endpoint, target) = (node.to_string(), Target::default());
-            let dial = RedisConnection::dial(&*self.board.transport, &endpoint, &target, deadline);
-            dial.await.map_err(|error| Unserved::Refused(error.text))?
+            match RedisConnection::dial(&*self.board.transport, &endpoint, &target, deadline).await
+            {
+                Ok(connection) => connection,
+                Err(error) => return vec![Err(Unserved::Refused(error.text)); commands.len()],
+            }
         };
+        let mut answers =
+            vec![Err(Unserved::Unknown(format!("no reply from {node}"))); commands.len()];
         let Ok(Ok(())) = timeout_at(deadline, connection.send(commands)).await else {
-            return Err(Unserved::Refused(format!("not sent to {node}")));
+            answers[commands.len() - 1] = Err(Unserved::Refused(format!("not sent to {node}")));
+            return answers;
         };
-        let mut reply = RespValue::Null;
-        for _ in commands {
-            let received = timeout_at(deadline, connection.reply())
-                .await
-                .ok()
-                .and_then(Result::ok);
-            reply = received.ok_or_else(|| Unserved::Unknown(format!("no reply from {node}")))?;
+        for answer in &mut answers {
+            let Ok(Ok(reply)) = timeout_at(deadline, connection.reply()).await else {
+                break;
+            };
+            *answer = match reply {
+                RespValue::Error(text) if text.starts_with("INDOUBT ") => {
+                    Err(Unserved::Unknown(text))
+                }
+                RespValue::Error(text) if REFUSALS.iter().any(|start| text.starts_with(start)) => {
+                    Err(Unserved::Refused(text))
+                }
+                reply => Ok(reply),
+            };
         }
         // The node closes after a relayed write in doubt.
-        if !matches!(&reply, RespValue::Error(text) if text.starts_with("INDOUBT ")) {
+        if !answers
+            .iter()
+            .any(|answer| matches!(answer, Err(Unserved::Unknown(_))))
+        {
             self.connections.insert(node, connection);
         }
-        match reply {
-            RespValue::Error(text) if text.starts_with("INDOUBT ") => Err(Unserved::Unknown(text)),
-            RespValue::Error(text) if REFUSALS.iter().any(|start| text.starts_with(start)) => {
-                Err(Unserved::Refused(text))
-            }
-            reply => Ok(reply),
-        }
+        answers
     }
 }
 

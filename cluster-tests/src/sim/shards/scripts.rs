@@ -8,9 +8,10 @@ use kelp_raft::GroupId;
 use super::board::slot;
 use super::end::UNSHARDED_KEY;
 use super::groups::ALL_SLOTS;
+use super::relay::{self, Route};
 use super::sharded::Sharded;
-use super::tables;
 use super::traffic::Traffic;
+use super::{rejoin, tables};
 use crate::sim::Failure;
 use crate::sim::scenario::demand;
 
@@ -25,11 +26,43 @@ const ROUNDS_MAX: usize = 16;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-pub(super) fn split(run: &mut Sharded) -> Result<(), Failure> {
+/// The splits of a run, repeated by weight. Each makes all later ticks more expensive.
+const SPLIT_COUNTS: [usize; 6] = [1, 1, 1, 2, 2, 3];
+
+/// The run `split`. The last digit of the seed decides its ending.
+pub(super) fn split_with_relay(run: &mut Sharded) -> Result<(), Failure> {
     prepare(run)?;
+    run.start_loads();
+    run.start_pipelines();
+    split(run, use_relay)?;
+    match (Route::draw(run), run.world.plan.seed % 10) {
+        (Some(route), 0) => rejoin::run(run, &route),
+        (Some(route), 1..=3) => relay::one(run, &route),
+        _ => Ok(()),
+    }
+}
+
+/// Follows each round of splits, with a fault while the clients are relayed.
+fn use_relay(run: &mut Sharded) -> Result<(), Failure> {
+    if run.is_upgrade_held {
+        run.faults.strike_soon(run.world.cluster.now(), SECOND / 10);
+        run.finish_upgrade()?;
+        run.start_loads();
+    } else if run.rng.chance(200) {
+        run.start_large_jobs(&run.rng.pick(&run.board.tags).clone());
+    }
+    run.faults.strike_soon(run.world.cluster.now(), SECOND / 2);
+    run.pass(SECOND / 2)
+}
+
+/// Splits a prepared cluster under load, and makes the last checks.
+pub(super) fn split(
+    run: &mut Sharded,
+    after_round: fn(&mut Sharded) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     start_clients(run)?;
     let rng = run.rng.fork("splits");
-    let mut left = 1 + rng.index(3);
+    let mut left = *rng.pick(&SPLIT_COUNTS);
     while left > 0 {
         let mut parents = run.shards();
         parents.retain(|shard| slots(run, *shard).len() > 1);
@@ -59,6 +92,7 @@ pub(super) fn split(run: &mut Sharded) -> Result<(), Failure> {
         demand(is_explained || run.faults.are_on(), || {
             "a split is aborted without a fault".to_owned()
         })?;
+        after_round(run)?;
         run.pass_up_to(SECOND)?;
         if rng.chance(150) {
             run.replace_member(*rng.pick(&run.shards()))?;
@@ -76,6 +110,9 @@ pub(super) fn growth(run: &mut Sharded) -> Result<(), Failure> {
 
 /// Enables the slot rule, and writes to database 1.
 pub(super) fn prepare(run: &mut Sharded) -> Result<(), Failure> {
+    if run.is_upgrade_held {
+        run.begin_upgrade()?;
+    }
     run.enable_slot_rule()?;
     run.wait(|run| {
         let (router, node) = (run.router("database 1", SECOND), run.world.cluster.ids()[0]);

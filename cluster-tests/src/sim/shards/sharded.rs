@@ -1,6 +1,7 @@
 //! A world with shards: what follows each of its ticks, and how scripts wait.
 
 use std::sync::Arc;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use kelp_raft::shard::FIRST_SHARD;
@@ -9,7 +10,10 @@ use kelp_raft::{GroupId, NodeId, RaftStatus};
 use super::board::Board;
 use super::faults::Faults;
 use super::groups::Groups;
+use super::loads::Load;
 use super::router::Router;
+use super::scripts::SECOND;
+use super::{pipelines, upgrade};
 use crate::history::Call;
 use crate::sim::backups::Schedule;
 use crate::sim::plan::Plan;
@@ -25,6 +29,11 @@ pub(super) struct Sharded {
     pub(super) faults: Faults,
     pub(super) board: Arc<Board>,
     pub(super) rng: SimRng,
+    pub(super) loads: Vec<Load>,
+    /// The result of the client with pipelines, while it runs.
+    pub(super) pipelines: Option<Receiver<Result<(), String>>>,
+    /// Whether a shard may be below the feature version of the relay.
+    pub(super) is_upgrade_held: bool,
 }
 
 impl Sharded {
@@ -49,6 +58,11 @@ impl Sharded {
         logs::subscribe(plan.log, Some(faults.listener()), cluster.clock().clone())
             .expect("a process has one run");
         *lock(&cluster.setup().backups) = schedule;
+        if plan.knobs.holds_upgrade {
+            for node in world.cluster.ids() {
+                world.cluster.node_mut(node).install(upgrade::OLD);
+            }
+        }
         world.start();
         Self {
             board: Arc::new(Board::new(&world, tag_count)),
@@ -56,12 +70,24 @@ impl Sharded {
             groups: Groups::default(),
             faults,
             rng: rng.fork("script"),
+            loads: Vec::new(),
+            pipelines: None,
+            is_upgrade_held: plan.knobs.holds_upgrade,
         }
     }
 
     /// A client with the random stream `name`.
     pub(super) fn router(&self, name: &str, time_limit: Duration) -> Router {
         Router::new(&self.board, self.rng.fork(name), time_limit)
+    }
+
+    pub(super) fn start_pipelines(&mut self) {
+        let (writer, observer) = (
+            self.router("pipelines", 4 * SECOND),
+            self.router("observer", SECOND),
+        );
+        let task = pipelines::run(writer, observer, self.world.plan.knobs.resp_order);
+        self.pipelines = Some(self.world.cluster.spawn_client(task));
     }
 
     /// The shards of the newest map.
@@ -132,7 +158,11 @@ impl Sharded {
         name: &str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        let receiver = self.world.cluster.spawn_client(task);
+        self.receive(name, &self.world.cluster.spawn_client(task))
+    }
+
+    /// Runs until a task has sent its result.
+    pub(super) fn receive<T>(&mut self, name: &str, receiver: &Receiver<T>) -> Result<T, Failure> {
         self.wait(|_| Ok(receiver.try_recv().map_err(|_| format!("no end of {name}"))))
     }
 
@@ -190,6 +220,7 @@ impl Sharded {
         }
         self.start_new_nodes();
         self.faults.step(&mut self.world.cluster, &self.groups);
+        self.inform_loads();
         Ok(())
     }
 

@@ -12,6 +12,11 @@ impl World {
         self.invariants[&shard].committed()
     }
 
+    /// Ends the checks of Raft in `shard`, before a recovery breaks its rules.
+    pub fn stop_checking(&mut self, shard: GroupId) {
+        self.unchecked = Some(shard);
+    }
+
     pub(super) fn check_replicas(&mut self) -> Result<(), Failure> {
         let nodes = self.cluster.nodes();
         let replicas: Vec<_> = nodes
@@ -26,6 +31,9 @@ impl World {
             }
         }
         for (shard, invariants) in &mut self.invariants {
+            if self.unchecked == Some(*shard) {
+                continue;
+            }
             let (mut processes, mut clocks) = (Vec::new(), Vec::new());
             for (node, raft) in replicas.iter().filter(|(_, raft)| raft.group() == *shard) {
                 processes.push(Process {
