@@ -64,6 +64,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("backup-seeds [COUNT]", "Simulated backups and restores under faults, rollbacks and mistakes"),
         script("shard-operator KELP [PART...]", "The commands around a split, and the way back to one group"),
         script("shard-seeds [COUNT]", "Simulated splits under faults, 33 shards, and their throughput"),
+        script("shard-upgrade KELP OLD", "A rolling upgrade of two shards under relayed load"),
         script("shards KELP [--small]", "Real nodes grow from 3 to 12 under load and kills"),
         script("simulator [SEEDS]", "Determinism, all scenarios, and seeds that the commit chooses"),
         script("upgrade [KELP [OLD]]", "A rolling upgrade under load"),

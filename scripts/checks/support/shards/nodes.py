@@ -1,18 +1,22 @@
 """The processes of a growing cluster. A node that is killed starts again at once."""
 
+import contextlib
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from support.cluster import node_files
-from support.programs import output, require, run, wait_for
+from support.programs import WAIT_SECONDS_MAX, output, require, run, wait_for
 
 # Below the ephemeral range. Each node has ten ports.
 BASE_PORT = 22400
@@ -62,13 +66,18 @@ class Cluster:
         wait_for("a healthy cluster", lambda: run([*self.client, "status"]).returncode == 0)
         wait_for("the cleanup", lambda: all(shard["load"] and not shard["load"]["is_cleaning"] for shard in self.shards().values()))
 
-    def start(self, node: int, join: str) -> None:
+    def start(self, node: int, join: str, *options: str) -> None:
         files = node_files(self.program, self.folder / "authority", node, self.folder / f"data{node}")
-        command = [self.program, "start", *files, "--join", join]
+        command = [self.program, "start", *files, "--join", join, *options]
         command += ["--memory", MEMORY, "--workers", "1", "--parent", str(os.getpid())]
         command += [f"--{kind}={address(node, kind)}" for kind in PORTS]
         threading.Thread(target=self.supervise, args=[node, command], daemon=True).start()
         wait_for(f"node {node} to start", lambda: node in self.processes)
+
+    def stop(self, node: int) -> None:
+        self.processes[node].terminate()
+        require(self.processes[node].wait(WAIT_SECONDS_MAX) == 0, f"node {node} stops in order")
+        del self.processes[node]
 
     def supervise(self, node: int, command: list[str]) -> None:
         while True:
@@ -118,3 +127,16 @@ class Cluster:
         for process in self.processes.values():
             process.kill()
             process.wait()
+
+
+@contextlib.contextmanager
+def temporary_cluster(program: str) -> Iterator[Cluster]:
+    """Its folder stays after a failure."""
+    folder = Path(tempfile.mkdtemp(prefix="kelp-shards-"))
+    try:
+        with contextlib.closing(Cluster(program, folder)) as cluster:
+            yield cluster
+    except BaseException:
+        print(f"the logs and the data are in {folder}", file=sys.stderr)
+        raise
+    shutil.rmtree(folder)
