@@ -79,10 +79,23 @@ impl ShardModel {
                     OperationRef::CloseSession { session } if origin_of(session) == shard => {
                         self.sessions.entry(session).or_default().0 = u64::MAX;
                     }
+                    OperationRef::Cancel { slot } => {
+                        self.executes(groups, slot, command.head.identity);
+                    }
                     operation => {
-                        if let Some((key, write)) = self.write_of(&operation)
-                            && self.executes(groups, &key, command.head.identity)
-                        {
+                        let id = command.head.identity;
+                        let Some((key, write)) = self.write_of(&operation) else {
+                            // The sessions of relaying nodes also carry the writes of other clients.
+                            if let Some(id) = id {
+                                self.raise_floor(id);
+                            }
+                            continue;
+                        };
+                        // Such a session is adopted only while another split keeps the cluster divided.
+                        if id.is_some_and(|id| groups.aborted.contains(&origin_of(id.session))) {
+                            self.unchecked.insert(key.clone());
+                        }
+                        if self.executes(groups, slot(&key), id) {
                             if let Operation::Increment { delta, .. } = write {
                                 let counter = self.counters.entry(key).or_default();
                                 *counter = (revision, counter.1 + delta);
@@ -118,20 +131,21 @@ impl ShardModel {
         }
     }
 
-    /// Whether the slot is served, and the session has not executed the command before.
-    fn executes(&mut self, groups: &Groups, key: &Bytes, id: Option<CommandIdentity>) -> bool {
+    /// Whether the slot is served, and the session has neither executed nor cancelled the number.
+    fn executes(&mut self, groups: &Groups, slot: u16, id: Option<CommandIdentity>) -> bool {
         let mut pending = self.suspended.difference(&self.decided);
-        let is_served = pending.all(|child| slot(key) < groups.first_slots[child]);
+        let is_served = pending.all(|child| slot < groups.first_slots[child]);
         let Some(id) = id else {
             return is_served;
         };
-        // Such a session is adopted only while another split keeps the cluster divided.
-        if groups.aborted.contains(&origin_of(id.session)) {
-            self.unchecked.insert(key.clone());
-        }
-        let (floor, executed) = self.sessions.entry(id.session).or_default();
-        *floor = id.floor.min(id.sequence).max(*floor);
+        let (floor, executed) = self.raise_floor(id);
         is_served && id.sequence >= *floor && executed.insert(id.sequence)
+    }
+
+    fn raise_floor(&mut self, id: CommandIdentity) -> &mut (u64, BTreeSet<u64>) {
+        let session = self.sessions.entry(id.session).or_default();
+        session.0 = id.floor.min(id.sequence).max(session.0);
+        session
     }
 
     /// The key and the write of a call of the history.

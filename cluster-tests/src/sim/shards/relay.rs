@@ -11,7 +11,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, InspectedPayload, LogIndex, NodeId, Role, Timing};
+use kelp_raft::{CommandRef, Entry, GroupId, InspectedPayload, LogIndex, NodeId, Role, Timing};
 use kelp_workloads::RespValue;
 
 use super::board::slot;
@@ -25,7 +25,8 @@ const REPLY_TIME_MAX: Duration = Duration::from_secs(12);
 
 type Script = fn(&mut Sharded, &Route) -> Result<(), Failure>;
 
-const SCRIPTS: [(&str, Script); 7] = [
+const SCRIPTS: [(&str, Script); 8] = [
+    ("leaving workers", lanes::leave_during_pops),
     ("late lane", lanes::delay_lane),
     ("frozen relaying node", lanes::freeze_relaying_node),
     ("lost serving node", failover::lose_serving_node),
@@ -166,18 +167,23 @@ fn cut(run: &Sharded, from: &[NodeId], to: &[NodeId], cut: Cut) {
     }
 }
 
-/// How many committed entries of `shard`, from `first` on, contain `text`.
-fn entries_with(run: &Sharded, shard: GroupId, first: LogIndex, text: &str) -> usize {
-    let has = |bytes: &[u8]| {
-        bytes
-            .windows(text.len())
-            .any(|part| part == text.as_bytes())
-    };
+/// Counts such commands in the committed entries of `shard`, from `first` on.
+fn count_logged(
+    run: &Sharded,
+    shard: GroupId,
+    first: LogIndex,
+    is_such: &dyn Fn(&CommandRef<'_>) -> bool,
+) -> usize {
     let entries = run.world.committed_in(shard).iter().rev();
     entries
         .take_while(|entry| entry.position.index >= first)
-        .filter(|entry| matches!(&entry.payload, InspectedPayload::Normal(bytes) if has(bytes)))
-        .count()
+        .filter_map(|entry| match &entry.payload {
+            InspectedPayload::Normal(bytes) => Entry::decode(bytes).ok(),
+            _ => None,
+        })
+        .flat_map(|entry| entry.sub_batches)
+        .map(|own| own.commands().flatten().filter(is_such).count())
+        .sum()
 }
 
 /// Sends a pipeline on a new connection.

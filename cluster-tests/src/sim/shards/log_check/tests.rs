@@ -14,10 +14,11 @@ fn command(word: &str) -> Command {
     let operation = match word {
         "suspend" => ShardCommand::Suspend { child }.operation(),
         "abort" => ShardCommand::ChangeMap(MapChange::Abort { child, cause }).operation(),
+        "cancel" => Operation::Cancel { slot: slot(KEY) },
         _ => increment(&KEY, 5).1,
     };
     let mut command = operation.command(0);
-    command.identity = (word == "in-session").then_some(CommandIdentity {
+    command.identity = matches!(word, "in-session" | "cancel").then_some(CommandIdentity {
         session: SessionId::new(7),
         sequence: 1,
         floor: 1,
@@ -55,6 +56,15 @@ fn only_a_session_may_log_a_served_write_twice() {
     assert_eq!(anomaly("suspend in-session abort in-session"), None);
     assert_eq!(
         anomaly("add suspend abort add"),
+        Some(Anomaly::AppliedTwice)
+    );
+}
+
+#[test]
+fn only_a_cancel_of_a_served_slot_stops_a_late_copy() {
+    assert_eq!(anomaly("cancel add in-session"), None);
+    assert_eq!(
+        anomaly("suspend cancel abort add in-session"),
         Some(Anomaly::AppliedTwice)
     );
 }

@@ -5,13 +5,13 @@
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::{CommandOpcode, CommandRef, NodeId};
 
 use super::super::faults;
 use super::super::router::{Answer, Unserved};
 use super::super::scripts::SECOND;
 use super::super::sharded::Sharded;
-use super::{Route, cut, entries_with, send, shown};
+use super::{Route, count_logged, cut, send, shown};
 use crate::sim::plan::FaultKind;
 use crate::sim::scenario::demand;
 use crate::sim::{Cut, Failure};
@@ -22,7 +22,7 @@ const TICKS: usize = 10;
 /// Above what the session of a client keeps.
 const JOB_BYTES: usize = 5 << 10;
 
-/// Above what is kept of other replies. One job of a script has such a size.
+/// Above what is kept of other replies. The pipelines of one tick pop such jobs.
 const LARGE_JOB_BYTES: [usize; 4] = [70 << 10, 70 << 10, 70 << 10, 1 << 20];
 
 /// With a large argument it is charged more than an entry's work, and fails at once.
@@ -74,11 +74,13 @@ const LOSSES: [Loss; 10] = [
 
 pub(super) fn lose_serving_node(run: &mut Sharded, route: &Route) -> Result<(), Failure> {
     let count = TICKS * route.relaying.len();
-    let large = run.rng.index(count);
+    let large_tick = run.rng.index(TICKS);
     let case = |number| {
         let key = route.new_key(run);
         match run.rng.below(5) {
-            _ if number / 3 == large / 3 => Case::pops(&key, *run.rng.pick(&LARGE_JOB_BYTES)),
+            _ if number / route.relaying.len() == large_tick => {
+                Case::pops(&key, *run.rng.pick(&LARGE_JOB_BYTES))
+            }
             0 | 1 => Case::increments(&key),
             2 | 3 => Case::pops(&key, JOB_BYTES),
             _ => Case::wait(&key),
@@ -98,10 +100,10 @@ pub(super) fn lose_in_deferral(run: &mut Sharded, route: &Route) -> Result<(), F
         Sent::new(run, route.relaying[0], steps).check(run)?;
     }
     // A deferred command is logged again.
-    demand(
-        entries_with(run, route.shard, first, &format!("{key}last")) > 1,
-        || "the script defers no command".to_owned(),
-    )?;
+    let is_last = |command: &CommandRef<'_>| command.body.windows(4).any(|part| part == b"last");
+    demand(count_logged(run, route.shard, first, &is_last) > 1, || {
+        "the script defers no command".to_owned()
+    })?;
     let case = |number| {
         let key = route.new_key(run);
         if number % 4 == 0 {
@@ -141,7 +143,9 @@ fn lose_during(run: &mut Sharded, route: &Route, cases: &[Case]) -> Result<(), F
     // It returns between the cancels, or after all replies.
     if run.rng.chance(400) {
         run.pass_while(CANCEL_TIME_MAX, |run| {
-            entries_with(run, route.shard, first, "kelp.cancel") == 0
+            count_logged(run, route.shard, first, &|command| {
+                command.head.opcode == CommandOpcode::CANCEL
+            }) == 0
         })?;
     } else {
         check_all(run, std::mem::take(&mut sent))?;

@@ -1,11 +1,11 @@
 //! Numbered writes that a split sends on to a third shard.
 
-use kelp_raft::{Entry, NodeId};
+use kelp_raft::NodeId;
 
 use super::super::router::{Answer, Unserved};
 use super::super::scripts::{SECOND, await_suspension};
 use super::super::sharded::Sharded;
-use super::{Route, call, cut, leader, send, shown};
+use super::{Route, call, count_logged, cut, leader, send, shown};
 use crate::sim::scenario::demand;
 use crate::sim::{Cut, Failure};
 
@@ -63,16 +63,9 @@ pub(super) fn hop_to_older_shard(run: &mut Sharded) -> Result<(), Failure> {
         format!("a write for an older shard gets {answer:?}")
     })?;
     check_once(run, node, &key, &answer)?;
-    let log = run.world.log_of(child);
-    let entries = log
-        .iter()
-        .filter(|entry| entry.index >= first)
-        .flat_map(|entry| Entry::decode(&entry.payload));
-    let is_numbered = entries.flat_map(|entry| entry.sub_batches).any(|own| {
-        own.commands()
-            .flatten()
-            .any(|command| command.head.identity.is_some())
-    });
+    let is_numbered = count_logged(run, child, first, &|command| {
+        command.head.identity.is_some()
+    }) > 0;
     demand(!is_numbered, || {
         format!("shard {child} logs a numbered write below its feature version")
     })

@@ -1,4 +1,4 @@
-//! What waits for a slow or dead shard, or for a frozen relaying node, and what must not.
+//! What waits for a slow or dead shard, a frozen relaying node or a worker that has left.
 
 use std::time::Duration;
 
@@ -67,6 +67,40 @@ pub(super) fn freeze_relaying_node(run: &mut Sharded, route: &Route) -> Result<(
     jobs.sort();
     demand(jobs == [format!("{key} b"), format!("{key} c")], || {
         format!("after the freeze, its workers get {jobs:?}")
+    })
+}
+
+/// Workers leave while their pops wait for the disks. Exactly one node puts each job back.
+pub(super) fn leave_during_pops(run: &mut Sharded, route: &Route) -> Result<(), Failure> {
+    let (key, node) = (route.new_key(run), *run.rng.pick(&route.relaying));
+    // Several at once, so that the node has a session for each worker.
+    let pushes =
+        ["a", "b", "c", "d"].map(|job| send(run, node, vec![format!("RPUSH {key} {job}")]));
+    for push in &pushes {
+        run.receive("a push", push)?;
+    }
+    let stall = |run: &Sharded, is_stalled| {
+        for node in &route.serving {
+            run.world.cluster.disk(*node).set_stalled(is_stalled);
+        }
+    };
+    stall(run, true);
+    for lines in [
+        vec![format!("BLPOP {key} 0")],
+        vec![format!("LPOP {key}"); 2],
+    ] {
+        let mut worker = run.router("leaving", SOON / 2);
+        run.world
+            .cluster
+            .spawn_client(async move { worker.pipeline(node, &lines).await });
+    }
+    // For a second, the node still replies to a client that may have closed only its sending side.
+    run.pass(3 * SECOND / 2)?;
+    stall(run, false);
+    run.pass(3 * SECOND / 2)?;
+    let left = shown(&call(run, node, format!("SORT {key} ALPHA"))?);
+    demand(left == "a b c d", || {
+        format!("of four jobs, '{left}' are left")
     })
 }
 
