@@ -7,6 +7,7 @@
 mod backups;
 mod list;
 mod redis;
+mod relay;
 
 use std::sync::LazyLock;
 
@@ -18,6 +19,7 @@ pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
     let mut all = [
         list::MUTANTS,
         redis::MUTANTS,
+        relay::MUTANTS,
         shards::mutants::MUTANTS,
         backups::MUTANTS,
     ]
