@@ -11,7 +11,10 @@ use kelp_backup::{AsyncRepository, Coverage, Destination, Goal, RepositoryError,
 use kelp_raft::{
     ClusterId, GroupId, Member, NewCluster, NodeId, RestoreAs, StateReader, StateView, Until,
 };
-use kelp_seams::{ManualClock, SeededRng, ThreadExecutor, WallMillis};
+use kelp_seams::{
+    BlockingWork, Executor, Job, JobHandle, ManualClock, SeededRng, SteppedExecutor,
+    ThreadExecutor, WallMillis,
+};
 use kelp_server::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_server::node::GROUP;
 use kelp_server::replica::restored;
@@ -141,7 +144,10 @@ fn outside<T: Send>(
         clock.set_wall(now);
         let seams = Seams {
             vfs: Arc::new(files.clone()),
-            executor: Arc::new(ThreadExecutor::new(clock.clone()).with_blocking_threads(1)),
+            executor: Arc::new(WithoutCompaction {
+                threads: ThreadExecutor::new(clock.clone()).with_blocking_threads(1),
+                never_stepped: SteppedExecutor::new(clock.clone()),
+            }),
             rng: Arc::new(SeededRng::new(now.get() ^ u64::from(node.get()) << 48)),
             clock,
         };
@@ -154,7 +160,26 @@ fn outside<T: Send>(
     joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Nothing is compacted, so the files do not depend on the pace of the threads.
+/// Nothing is compacted, so the files do not depend on the pace of the threads. No option ensures that.
+struct WithoutCompaction {
+    threads: ThreadExecutor,
+    never_stepped: SteppedExecutor,
+}
+
+impl Executor for WithoutCompaction {
+    fn spawn(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
+        if name == "compaction" {
+            self.never_stepped.spawn(name, job)
+        } else {
+            self.threads.spawn(name, job)
+        }
+    }
+
+    fn run_blocking(&self, work: BlockingWork) {
+        self.threads.run_blocking(work);
+    }
+}
+
 fn open(seams: Seams) -> Database {
     let options = DatabaseOptions {
         wal_file_bytes: 16 << 10,
