@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "leader_sends_no_count",
-        place: "node/server/src/ports/redis_port/publish.rs",
+        place: "node/server/src/ports/redis_port/publish/count.rs node/server/src/ports/redis_port/publish/gaps.rs",
         bug: "A new leader does not reveal the messages that the old one has not sent.",
         needs: Shards(Relay),
         finder: "a subscriber has each message or is closed",

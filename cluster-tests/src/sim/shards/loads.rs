@@ -11,8 +11,9 @@ use super::sharded::Sharded;
 use crate::sim::workload::{self, Env, EnvParts, Workload};
 use crate::sim::{Failure, Host};
 
-/// Each call costs about a thousandth of a run.
-const CALLS_PER_SECOND: u32 = 10;
+/// Calls per second. A message goes to all nodes, so it costs more time to simulate.
+const JOB_RATE: u32 = 10;
+const MESSAGE_RATE: u32 = 4;
 
 /// A running workload. It has a history of its own.
 pub(super) struct Load {
@@ -103,10 +104,15 @@ impl Sharded {
             stop: stopped,
         })
         .of(&*workload);
+        let rate = if workload.name() == JOBS {
+            JOB_RATE
+        } else {
+            MESSAGE_RATE
+        };
         let clients = workload.clients(&env);
         cluster
             .clients()
-            .inside(|| env.limit_rate(CALLS_PER_SECOND, clients.len()));
+            .inside(|| env.limit_rate(rate, clients.len()));
         for client in clients {
             cluster.clients().spawn(client);
         }

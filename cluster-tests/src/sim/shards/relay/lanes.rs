@@ -52,12 +52,12 @@ pub(super) fn freeze_relaying_node(run: &mut Sharded, route: &Route) -> Result<(
     run.pass(SOON)?;
     run.world.cluster.freeze(frozen, true);
     let (other, pusher) = (wait(run, *run.rng.pick(&route.serving)), route.serving[0]);
-    let pushed = shown(&call(run, pusher, format!("RPUSH {key} a b c"))?);
+    let count = shown(&call(run, pusher, format!("RPUSH {key} a b c"))?);
     run.pass(SECOND)?;
     let taken = other.try_recv().map(|answers| shown(&answers[0]));
     let left = shown(&call(run, pusher, format!("LRANGE {key} 0 -1"))?);
     demand(taken == Ok(format!("{key} a")) && left == "b c", || {
-        format!("of {pushed} jobs, the only running worker has {taken:?}, and '{left}' are left")
+        format!("of {count} jobs, the only running worker has {taken:?}, and '{left}' are left")
     })?;
     run.world.cluster.freeze(frozen, false);
     let mut jobs = Vec::new();
