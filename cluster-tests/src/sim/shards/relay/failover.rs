@@ -124,10 +124,14 @@ fn lose_during(run: &mut Sharded, route: &Route, cases: &[Case]) -> Result<(), F
             .map(|(steps, node)| Sent::new(run, *node, steps))
             .collect()
     };
+    // Newest first: a failed push explains more than its waiter.
     let check_all =
-        |run: &mut Sharded, all: Vec<Sent>| all.iter().try_for_each(|own| own.check(run));
-    let mut sent = send_all(run, cases, |case| &case.waiter);
+        |run: &mut Sharded, all: Vec<Sent>| all.iter().rev().try_for_each(|own| own.check(run));
     check_all(run, send_all(run, cases, |case| &case.before))?;
+    // A follower that lags behind the large jobs would be a second fault.
+    run.settle()?;
+    let mut sent = send_all(run, cases, |case| &case.waiter);
+    run.pass(SECOND / 10)?;
     let first = run.world.committed_in(route.shard).end();
     for cases in cases.chunks(route.relaying.len()) {
         sent.extend(send_all(run, cases, |case| &case.during));
@@ -228,8 +232,8 @@ impl Sent {
     fn check(&self, run: &mut Sharded) -> Result<(), Failure> {
         let answers = run.receive("a pipeline", &self.answers)?;
         for ((line, expected), answer) in self.steps.iter().zip(&answers) {
-            // A read is not repeated behind a later write.
-            let is_passed = line.starts_with("GET")
+            // A command without an effect is not repeated behind a later write.
+            let is_passed = (line.starts_with("GET") || expected.starts_with("ERR"))
                 && answers.len() > 1
                 && matches!(answer, Err(Unserved::Refused(_)));
             let found = shown(answer);

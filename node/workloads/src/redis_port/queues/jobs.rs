@@ -21,6 +21,9 @@ pub const NAME: &str = "redis-jobs";
 /// Above 64 KiB, a node that pops in its own shard can lose the reply with a snapshot.
 const JOB_BYTES_MAX: usize = 60 << 10;
 
+/// After this time each worker leaves. A blocking pop and a failover take less.
+const REPLY_TIME_MAX: Duration = Duration::from_secs(3);
+
 const LARGE_PERMILLE: u64 = 50;
 const PIPELINE_DEPTH_MAX: usize = 3;
 const PAUSE_MAX: Duration = Duration::from_millis(900);
@@ -152,7 +155,7 @@ async fn work(
         + if rng.chance(LEAVING_PERMILLE) {
             Duration::from_millis(rng.below(*rng.pick(&LEAVING_MILLIS)))
         } else {
-            HEALED_TIME_MAX / 4
+            REPLY_TIME_MAX
         };
     let deadline = leaves_at + HEALED_TIME_MAX;
     let mut is_usable = link.send(&pops, deadline).await.is_some();
@@ -161,7 +164,15 @@ async fn work(
         if reply == Err(NoReply::Timeout) {
             is_usable = false;
             link.close_sending(deadline).await;
-            reply = link.receive(deadline).await;
+        }
+        // A machine that has lost its power does not close the connection.
+        while reply == Err(NoReply::Timeout)
+            && Instant::now() < deadline
+            && !session
+                .env
+                .was_down(link.reached, sent, session.now_millis())
+        {
+            reply = link.receive(Instant::now() + PAUSE_MAX).await;
         }
         match reply.map(|reply| session.outcome(&[reply], taken)) {
             Ok(Outcome::Unknown(_)) | Err(NoReply::Closed) => {
