@@ -84,6 +84,11 @@ impl Network {
         });
     }
 
+    /// Gives all streams the largest window. With the smallest, a megabyte takes hundreds of ticks.
+    pub fn widen_windows(&self) {
+        self.with(|state| state.window_min = connection::WINDOWS[0]);
+    }
+
     /// Overrides the conditions of one route, or restores the default with `None`.
     pub fn set_profile_between(&self, from: Host, to: Host, profile: Option<NetProfile>) {
         self.with(|state| {

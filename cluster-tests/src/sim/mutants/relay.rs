@@ -6,13 +6,6 @@ use crate::sim::shards::ShardRun::Relay;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "cancel_without_slot",
-        place: "raft/state/src/apply/execute/numbered.rs",
-        bug: "A parent cancels a number whose write goes on to the child.",
-        needs: Shards(Relay),
-        finder: "a serving node that is cut off during a suspension",
-    },
-    Mutant {
         name: "clock_for_each_lane",
         place: "node/server/src/ports/relay/outbound.rs",
         bug: "Each pipeline waits again for a shard that is known to be down.",

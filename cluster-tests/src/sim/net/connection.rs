@@ -27,7 +27,7 @@ use super::state::State;
 use crate::sim::Host;
 
 /// Window sizes: the initial one of Linux, a typical one, and one that fills at once.
-const WINDOWS: [usize; 3] = [256 * 1024, 64 * 1024, 4 * 1024];
+pub(super) const WINDOWS: [usize; 3] = [256 * 1024, 64 * 1024, 4 * 1024];
 
 /// The first pause before a packet is sent again; it doubles.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -186,7 +186,7 @@ impl State {
         if bytes.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        let free_bytes = connection.window - flow.used;
+        let free_bytes = connection.window.max(self.window_min) - flow.used;
         if free_bytes == 0 {
             self.effects.wait(&mut end.writer, waker);
             return Poll::Pending;

@@ -31,6 +31,8 @@ pub(super) struct State {
     pub(super) trace: Trace,
     pub(super) counters: NetCounters,
     pub(super) routes: Routes,
+    /// What each stream can have in flight, whatever window it has drawn.
+    pub(super) window_min: usize,
     pub(super) names: Names,
     pub(super) datagrams: DatagramFault,
     pub(super) schedule: Schedule,
@@ -61,6 +63,7 @@ impl State {
             trace,
             counters: NetCounters::default(),
             routes: Routes::default(),
+            window_min: 0,
             names: Names::default(),
             datagrams: DatagramFault::None,
             schedule: Schedule::default(),

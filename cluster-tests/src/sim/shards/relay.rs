@@ -88,6 +88,8 @@ pub(super) fn one(run: &mut Sharded, route: &Route) -> Result<(), Failure> {
 
 fn play(run: &mut Sharded, route: &Route, (name, script): (&str, Script)) -> Result<(), Failure> {
     tracing::warn!(name, relaying = ?route.relaying, serving = ?route.serving, "script");
+    // A link that needs seconds for a large job would be a second fault.
+    run.world.cluster.network().widen_windows();
     route.await_service(run)?;
     run.board.count(&format!("scripts: {name}"));
     script(run, route).map_err(|failure| match failure {

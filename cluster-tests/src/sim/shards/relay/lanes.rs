@@ -96,8 +96,14 @@ pub(super) fn leave_during_pops(run: &mut Sharded, route: &Route) -> Result<(), 
     }
     // For a second, the node still replies to a client that may have closed only its sending side.
     run.pass(3 * SECOND / 2)?;
+    if run.rng.chance(500) {
+        // The serving sessions end too, with pops in their log.
+        cut(run, &route.serving, &[node], Cut::Reset);
+        run.pass(SECOND / 4)?;
+        run.world.cluster.network().heal_all();
+    }
     stall(run, false);
-    run.pass(3 * SECOND / 2)?;
+    run.pass(3 * SECOND)?;
     let left = shown(&call(run, node, format!("SORT {key} ALPHA"))?);
     demand(left == "a b c d", || {
         format!("of four jobs, '{left}' are left")
