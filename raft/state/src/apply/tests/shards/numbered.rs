@@ -81,7 +81,10 @@ fn a_try_that_would_block_leaves_its_number_free() {
 #[test]
 fn only_a_pop_keeps_a_reply_over_64_kib() {
     let ((mut replica, session), long) = (opened(), "v".repeat(1 << 20));
-    replica.run(&[redis(&format!("rpush a {long}")), set("{a}s", long)]);
+    let mut push = request("rpush a");
+    push.commands[0].push(long.clone().into());
+    let request = push.encode();
+    replica.run(&[Operation::Redis { request }, set("{a}s", long)]);
     let popped = under(&mut replica, session, 1, &redis("lpop a"));
     under(&mut replica, session, 2, &redis("getdel {a}s"));
     replica.restart();
