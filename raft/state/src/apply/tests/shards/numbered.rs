@@ -80,7 +80,7 @@ fn a_try_that_would_block_leaves_its_number_free() {
 
 #[test]
 fn only_a_pop_keeps_a_reply_over_64_kib() {
-    let ((mut replica, session), long) = (opened(), "v".repeat(1 << 20));
+    let ((mut replica, session), long) = (opened(), "v".repeat(100 << 10));
     let mut push = request("rpush a");
     push.commands[0].push(long.clone().into());
     let request = push.encode();
