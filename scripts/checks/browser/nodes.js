@@ -97,7 +97,7 @@ exports["the page of a stopped node links to the others"] = async (cluster, brow
   const [node, other] = cluster.nodes;
   const tab = await browser.open(`http://${node.http}/`, /net::ERR_(CONNECTION|EMPTY|SOCKET)/);
   await awaitHealthy(tab, 3);
-  assert.equal(await tab.page.locator("#cluster button:visible").count(), 0);
+  assert.deepEqual(await tab.page.locator("#cluster button:visible").allTextContents(), ["Measure"]);
   await cluster.control("kill", node.id);
   await tab.sees("h1", "No answer");
   await tab.audit("offline");
