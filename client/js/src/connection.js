@@ -147,7 +147,8 @@ function duplicator(redis) {
   // The nodes that the client was started with may be down by now, and ioredis forgets a node while it is down.
   return () => {
     const nodes = redis.nodes().map(({ options: { host, port } }) => ({ host, port }));
-    return redis.duplicate([...redis["startupNodes"], ...nodes]);
+    // The ready check of a cluster has no timeout, and no command is sent before its reply.
+    return redis.duplicate([...redis["startupNodes"], ...nodes], { enableReadyCheck: false });
   };
 }
 
