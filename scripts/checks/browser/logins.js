@@ -33,7 +33,7 @@ exports["a monitor sees no keys, and a reader only its own"] = async (cluster, b
   await logIn(tab, "monitor", monitor);
   await tab.sees("#identity", "monitor");
   assert.equal(await tab.page.evaluate(() => document.cookie), "");
-  assert.equal(await tab.page.locator("#cluster button:visible").count(), 0);
+  assert.deepEqual(await tab.page.locator("#cluster button:visible").allTextContents(), ["Measure"]);
   assert.equal(await statusOf(tab, "dev/nodes/1/kill", { method: "POST", body: "{}" }), 403);
   await tab.press("Keys", "link");
   await tab.sees("#no-keys", "may not read keys");
