@@ -9,6 +9,7 @@
 //! A command is checked when it arrives, and again on its view or in apply. One that fails there
 //! is repeated only if no later command of its pipeline can have run.
 
+mod alone;
 mod batch;
 pub(crate) mod lanes;
 mod round;
@@ -20,29 +21,27 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::GroupId;
 use kelp_raft::shard::{Coverage, Target};
-use kelp_redis::Reply;
 use kelp_redis::command::{Command, Group};
-use kelp_redis::route::{DirectCommand, NodeCommand, Route};
+use kelp_redis::route::{NodeCommand, Route};
 use kelp_redis::table::Flag;
 use kelp_seams::mutant;
 
 use super::blocking::block;
 use super::incoming::Incoming;
 use super::parts::Parts;
-use super::transaction::{WATCH, finish_transaction};
-use super::view::scan::scan_all_shards;
+use super::transaction::WATCH;
 use crate::observe::RequestKind;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::order::{RunKey, Turn};
 use crate::ports::redis_port::plan::{Place, Plan};
-use crate::ports::redis_port::relay::{Relayed, may_block, spread_of, starts_now};
+use crate::ports::redis_port::relay::{Relayed, may_block, starts_now};
 use crate::ports::redis_port::shard::redirection;
 use crate::ports::redis_port::state::Queued;
-use crate::ports::relay::Exchange;
 use crate::ports::shard::{Locality, Owner, is_spread};
 
+pub(crate) use alone::{exec_elsewhere, spread, watch_elsewhere};
 use batch::Batch;
 use lanes::{Lanes, RespOrder};
 pub(crate) use round::take_preamble;
@@ -351,89 +350,6 @@ fn turn_in_shard(parts: &Parts, command: &Command, target: Target) -> Turn {
     } else {
         Turn::Alone
     }
-}
-
-pub(crate) fn spread(
-    parts: &mut Parts,
-    mut mark: Mark,
-    command: &'static Command,
-    arguments: Vec<Bytes>,
-) {
-    mark.is_relayed = true;
-    let spread = spread_of(
-        &parts.context,
-        parts.connection.origin(),
-        parts.connection.database,
-    );
-    if command.route == Route::Direct(DirectCommand::Scan) {
-        return scan_all_shards(parts, mark, spread, arguments);
-    }
-    let work = async move { (spread.command(command, &arguments).await, arguments) };
-    parts.alone(mark, work, move |parts, (result, arguments)| {
-        match result {
-            Ok(reply) if !command.may_write() => {
-                parts.answer_read(mark, reply.encode(mark.version));
-            }
-            result => parts.answer(mark, result),
-        }
-        invalidate(parts, mark.command, &arguments);
-    });
-}
-
-/// The keys stay watched in the serving session, as long as its exchange is open.
-pub(crate) fn watch_elsewhere(parts: &mut Parts, mut mark: Mark, call: Arc<Call>, target: Target) {
-    if parts.connection.numbers.is_some() {
-        return turn_back(parts, mark, target);
-    }
-    let mut relayed = relayed(parts, &mut mark, target, &call);
-    relayed.pin(
-        parts
-            .connection
-            .transaction
-            .watch(&parts.context)
-            .take_exchange(),
-    );
-    let work = async move { (relayed.next().await, relayed.into_exchange()) };
-    parts.alone(mark, work, move |parts, (result, exchange)| {
-        match exchange.filter(|_| result.as_ref().is_ok_and(|own| own.reply.starts_with(b"+"))) {
-            Some(exchange) => parts
-                .connection
-                .transaction
-                .watch(&parts.context)
-                .note_relayed(&call, exchange),
-            None => parts.connection.fail_watch(),
-        }
-        answer_relayed(parts, mark, result);
-    });
-}
-
-/// Revisions of two shards cannot be compared, so keys that are watched in another count as changed.
-pub(crate) fn exec_elsewhere(
-    parts: &mut Parts,
-    mut mark: Mark,
-    call: &Arc<Call>,
-    queue: Vec<Queued>,
-    target: Target,
-    exchange: Option<Exchange>,
-) {
-    if exchange.is_none() && !call.request.watches.is_empty() {
-        return parts.answer(mark, Ok(Reply::NullArray));
-    }
-    if parts.connection.numbers.is_some() {
-        return turn_back(parts, mark, target);
-    }
-    let mut relayed = relayed(parts, &mut mark, target, call);
-    relayed.pin(exchange);
-    parts.alone(
-        mark,
-        async move { relayed.next().await },
-        move |parts, result| {
-            for queued in &queue {
-                invalidate(parts, Some(queued.command), &queued.arguments);
-            }
-            finish_transaction(parts, mark, queue, result, answer_relayed);
-        },
-    );
 }
 
 /// Gives EVALSHA the source of its script, if its shard may lack that.
