@@ -40,6 +40,7 @@ use kelp_storage::Log;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError as OpenraftError};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::applier::{Applier, Progress, Published, Unflushed};
 use crate::base::error::{RaftError, ReadError};
@@ -234,7 +235,7 @@ impl Raft {
 
     /// Transfers leadership to `to`. Returns once this node knows a new leader.
     ///
-    /// The target must have all of the leader's entries, so under write load this may need retries.
+    /// The target must have all of the leader's entries, or under write load be about to get them.
     /// Once the transfer starts, this node refuses writes; if the target then fails, the group
     /// waits for an election, which this node can also win.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), RaftError> {
@@ -254,7 +255,7 @@ impl Raft {
         if mutant!("keep_office") {
             return Ok(());
         }
-        // The transfer stops writes, so it starts only when the target can win at once.
+        // The transfer stops writes, so it starts only when the target can win soon.
         self.wait_matched(to, deadline).await?;
         self.start_transfer(to).await?;
         let mut metrics = self.inner.raft.server_metrics();
@@ -284,19 +285,27 @@ impl Raft {
         })
     }
 
-    /// Waits until `to` has acknowledged the last log entry.
+    /// Waits until `to` has the last log entry, or has needed little time for what was the last.
+    ///
+    /// Under steady writes some entry is always in flight. The target waits for those for
+    /// `election_min`, before it campaigns.
     fn wait_matched(&self, to: NodeId, deadline: Duration) -> BoxFuture<'_, Result<(), RaftError>> {
         Box::pin(async move {
             let mut metrics = self.inner.raft.metrics();
-            let target = raft_node(to);
+            let (target, lag_max) = (raft_node(to), self.inner.links.timing.election_min / 2);
             let matched = async {
+                let (mut end, mut since) =
+                    (metrics.borrow_watched().last_log_index, Instant::now());
                 loop {
                     {
                         let now = metrics.borrow_watched();
+                        if since.elapsed() > lag_max {
+                            (end, since) = (now.last_log_index, Instant::now());
+                        }
                         let replication = now.replication.as_ref();
                         let matched =
                             replication.and_then(|all| all.get(&target).copied().flatten());
-                        if matched.map(|id| id.index) >= now.last_log_index {
+                        if matched.map(|id| id.index) >= end {
                             return Ok(());
                         }
                     }

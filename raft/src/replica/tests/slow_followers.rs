@@ -156,6 +156,30 @@ async fn a_follower_that_lags_by_less_than_is_kept_gets_entries() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn under_steady_writes_leadership_moves_to_a_follower_that_lags_little() {
+    for (millis, is_taken) in [(40, true), (200, false)] {
+        let mut group = Group::start(1).await;
+        let (leader, slow) = (group.leader, group.slow);
+        let delay = Verdict::Delay(Duration::from_millis(millis));
+        group.cluster.network.apply(delay, move |message| {
+            message.from == leader && message.to == slow && message.class == PeerClass::Append
+        });
+        let raft = group.cluster.raft(leader).clone();
+        let transfer = async {
+            sleep(Duration::from_millis(500)).await;
+            raft.transfer_leader(slow).await
+        };
+        let (moved, _) = tokio::join!(transfer, group.write_for(Duration::from_secs(2)));
+        let expected = if is_taken {
+            (Ok(()), slow)
+        } else {
+            (Err(RaftError::Lagging { to: slow }), leader)
+        };
+        assert_eq!((moved, group.cluster.leader().await), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_quicker_than_the_load_needs_one_snapshot() {
     let mut group = Group::start(1).await;
     group.cluster.network.isolate(&[group.slow]);
