@@ -405,8 +405,8 @@ impl Received {
                 *next = (*boot, number);
                 match part {
                     // No publisher waits for its receivers.
-                    Some(part) => self.gaps.take(registry, part, message),
-                    None => receiver_count = lock(&registry.subscriptions).deliver(&message),
+                    Some(part) => self.gaps.take(registry, from, part, message),
+                    None => receiver_count = self.gaps.take_plain(registry, from, message),
                 }
             }
             receivers.push(Reply::count(receiver_count));

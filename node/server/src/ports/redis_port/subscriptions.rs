@@ -88,6 +88,28 @@ impl Subscriptions {
     /// Delivers on any channel. If `steps` run out, the subscribers of the patterns that were not
     /// tried are closed.
     pub(super) fn deliver_trusted(&mut self, message: &Message, steps: &mut u64) -> usize {
+        self.sum_over_matches(message, steps, send)
+    }
+
+    /// How many would receive it now.
+    pub(super) fn receiver_count(&mut self, message: &Message) -> usize {
+        if is_event_channel(&message.channel) {
+            return 0;
+        }
+        self.sum_over_matches(
+            message,
+            &mut { MATCH_STEPS_MAX },
+            |subscribers, _, message| receivers(subscribers, message).count(),
+        )
+    }
+
+    /// `send` gets the subscribers of each matching name, and the start of their push.
+    fn sum_over_matches(
+        &mut self,
+        message: &Message,
+        steps: &mut u64,
+        send: fn(&Subscribers, Vec<Reply>, &Message) -> usize,
+    ) -> usize {
         let (topic, name) = if message.is_sharded {
             (Topic::Shard, "smessage")
         } else {
@@ -159,13 +181,20 @@ impl Subscriptions {
 
 /// A message that was resent after a broken link skips later subscribers: they may have received it
 /// through another node.
+fn receivers<'a>(
+    subscribers: &'a Subscribers,
+    message: &Message,
+) -> impl Iterator<Item = &'a Arc<Client>> {
+    subscribers
+        .values()
+        .filter(|(_, since)| *since <= message.sent)
+        .map(|(client, _)| client)
+}
+
 fn send(subscribers: &Subscribers, mut items: Vec<Reply>, message: &Message) -> usize {
     items.extend([&message.channel, &message.payload].map(|part| Reply::Bulk(part.clone())));
     let (push, mut count) = (SharedMessage::new(Reply::Push(items)), 0);
-    for (client, _) in subscribers
-        .values()
-        .filter(|(_, since)| *since <= message.sent)
-    {
+    for client in receivers(subscribers, message) {
         client.deliver(Delivery::Message(Arc::clone(&push)));
         count += 1;
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_raft::shard::PublishCount;
-use kelp_raft::{GroupId, Revision};
+use kelp_raft::{GroupId, NodeId, Revision};
 use kelp_seams::{Monotonic, mutant};
 
 use super::{BACKLOG_BYTES_MAX, EntryPart, bytes_of};
@@ -46,11 +46,20 @@ struct Held {
     until: Monotonic,
     messages: Vec<Message>,
     is_complete: bool,
+    sender: Option<NodeId>,
+    /// What its sender has published next, outside the log.
+    following: Vec<Message>,
 }
 
 impl Gaps {
     /// Delivers or holds a message.
-    pub(super) fn take(&mut self, registry: &Registry, part: EntryPart, message: Message) {
+    pub(super) fn take(
+        &mut self,
+        registry: &Registry,
+        from: NodeId,
+        part: EntryPart,
+        message: Message,
+    ) {
         let sequence = self.sequence(registry, part.count);
         sequence.held_bytes += bytes_of(&message);
         let held = sequence.hold(
@@ -59,8 +68,31 @@ impl Gaps {
             HOLD_TIME_MAX,
         );
         held.messages.push(message);
-        held.is_complete = part.is_last;
+        (held.is_complete, held.sender) = (part.is_last, Some(from));
         sequence.advance(registry);
+    }
+
+    /// Delivers a message of no entry, or holds it behind those of its sender. Returns its receivers.
+    pub(super) fn take_plain(
+        &mut self,
+        registry: &Registry,
+        from: NodeId,
+        message: Message,
+    ) -> usize {
+        for sequence in self.0.values_mut() {
+            if let Some(held) = sequence
+                .held
+                .values_mut()
+                .rfind(|held| held.sender == Some(from))
+            {
+                let count = lock(&registry.subscriptions).receiver_count(&message);
+                sequence.held_bytes += bytes_of(&message);
+                held.following.push(message);
+                sequence.advance(registry);
+                return count;
+            }
+        }
+        lock(&registry.subscriptions).deliver(&message)
     }
 
     /// Notes that the entries up to `count` must arrive within `time_max`.
@@ -122,6 +154,8 @@ impl Sequence {
             until,
             messages: Vec::new(),
             is_complete: false,
+            sender: None,
+            following: Vec::new(),
         });
         held.until = held.until.min(until);
         held
@@ -168,12 +202,16 @@ impl Sequence {
             .filter(|first| *first.key() <= self.passed)
         {
             let (behind, held) = first.remove_entry();
-            self.held_bytes -= held.messages.iter().map(bytes_of).sum::<usize>();
+            let all = held.messages.iter().chain(&held.following);
+            self.held_bytes -= all.map(bytes_of).sum::<usize>();
             if behind == self.passed {
                 for message in &held.messages {
                     lock(&registry.subscriptions).deliver(message);
                 }
                 self.passed += u64::from(held.is_complete);
+            }
+            for message in &held.following {
+                lock(&registry.subscriptions).deliver(message);
             }
         }
     }

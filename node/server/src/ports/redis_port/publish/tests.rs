@@ -142,3 +142,15 @@ fn too_many_held_messages_close_the_subscribers_at_once() {
     send_entry(&mut stream, &registry, [0, 3], BACKLOG_BYTES_MAX);
     assert!(client.is_killed());
 }
+
+#[test]
+fn a_plain_message_stays_behind_the_held_ones_of_its_sender() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    send_entry(&mut stream, &registry, [0, 2], 1);
+    let mut receivers = stream.push(message(1), None).unwrap();
+    exchange(&mut stream, &registry);
+    assert_eq!(receivers.try_recv(), Ok(1));
+    assert!(client.next_delivery().is_none());
+    send_entry(&mut stream, &registry, [0, 1], 1);
+    assert_eq!(std::iter::from_fn(|| client.next_delivery()).count(), 3);
+}
