@@ -22,6 +22,8 @@ pub const MUTANT_NAMES: &[&str] = &[
     "apply_without_rights",
     "ask_no_seeds",
     "backup_without_asking",
+    "cancel_oldest_first",
+    "cancel_without_slot",
     "claim_without_listing",
     "cleanup_before_commit",
     "clock_for_each_lane",

@@ -6,6 +6,20 @@ use crate::sim::shards::ShardRun::Relay;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
+        name: "cancel_oldest_first",
+        place: "node/server/src/ports/relay/numbers.rs",
+        bug: "A late write can be executed between two cancels, behind one that was cancelled.",
+        needs: Shards(Relay),
+        finder: "the order of the cancels in the log",
+    },
+    Mutant {
+        name: "cancel_without_slot",
+        place: "node/server/src/ports/relay/numbers.rs",
+        bug: "A cancel lacks the slot of its write, and so counts as a command for shard 0.",
+        needs: Shards(Relay),
+        finder: "each write gets its reply when one serving node fails",
+    },
+    Mutant {
         name: "clock_for_each_lane",
         place: "node/server/src/ports/relay/outbound.rs",
         bug: "Each pipeline waits again for a shard that is known to be down.",

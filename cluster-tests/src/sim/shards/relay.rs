@@ -11,7 +11,9 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{CommandRef, Entry, GroupId, InspectedPayload, LogIndex, NodeId, Role, Timing};
+use kelp_raft::{
+    CommandRef, Entry, GroupId, InspectedPayload, LogIndex, NodeId, Role, SubBatch, Timing,
+};
 use kelp_workloads::RespValue;
 
 use super::board::slot;
@@ -176,16 +178,28 @@ fn count_logged(
     first: LogIndex,
     is_such: &dyn Fn(&CommandRef<'_>) -> bool,
 ) -> usize {
+    let sub_batches = logged(run, shard, first);
+    sub_batches
+        .iter()
+        .map(|own| own.commands().flatten().filter(is_such).count())
+        .sum()
+}
+
+/// The sub-batches in the committed entries of `shard`, from `first` on.
+fn logged(run: &Sharded, shard: GroupId, first: LogIndex) -> Vec<SubBatch> {
     let entries = run.world.committed_in(shard).iter().rev();
-    entries
+    let entries: Vec<_> = entries
         .take_while(|entry| entry.position.index >= first)
         .filter_map(|entry| match &entry.payload {
             InspectedPayload::Normal(bytes) => Entry::decode(bytes).ok(),
             _ => None,
         })
+        .collect();
+    entries
+        .into_iter()
+        .rev()
         .flat_map(|entry| entry.sub_batches)
-        .map(|own| own.commands().flatten().filter(is_such).count())
-        .sum()
+        .collect()
 }
 
 /// Sends a pipeline on a new connection.

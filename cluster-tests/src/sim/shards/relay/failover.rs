@@ -2,16 +2,17 @@
 //!
 //! Each write must get its reply and run once, also after that node has returned with its old work.
 
+use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use kelp_raft::{CommandOpcode, CommandRef, NodeId};
+use kelp_raft::{CommandOpcode, CommandRef, LogIndex, NodeId, SubBatch};
 
 use super::super::faults;
 use super::super::router::{Answer, Unserved};
 use super::super::scripts::SECOND;
 use super::super::sharded::Sharded;
-use super::{Route, count_logged, cut, send, shown};
+use super::{Route, count_logged, cut, logged, send, shown};
 use crate::sim::plan::FaultKind;
 use crate::sim::scenario::demand;
 use crate::sim::{Cut, Failure};
@@ -159,7 +160,25 @@ fn lose_during(run: &mut Sharded, route: &Route, cases: &[Case]) -> Result<(), F
     run.world.cluster.start(victim);
     check_all(run, sent)?;
     run.pass(SECOND)?;
-    check_all(run, send_all(run, cases, |case| &case.after))
+    check_all(run, send_all(run, cases, |case| &case.after))?;
+    check_cancels(run, route, first)
+}
+
+/// The first cancel of a round has its highest number. On one thread all of them join one sub-batch,
+/// so no reply would show another order.
+fn check_cancels(run: &Sharded, route: &Route, first: LogIndex) -> Result<(), Failure> {
+    let (sub_batches, mut rounds) = (logged(run, route.shard, first), BTreeMap::new());
+    let commands = sub_batches.iter().flat_map(SubBatch::commands).flatten();
+    let cancels = commands.filter(|command| command.head.opcode == CommandOpcode::CANCEL);
+    for number in cancels.filter_map(|command| command.head.identity) {
+        let highest = *rounds
+            .entry((number.session, number.floor))
+            .or_insert(number.sequence);
+        demand(number.sequence <= highest, || {
+            format!("number {highest} is cancelled while {number:?} can still be executed")
+        })?;
+    }
+    Ok(())
 }
 
 impl Case {

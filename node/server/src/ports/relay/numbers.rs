@@ -43,9 +43,12 @@ pub(crate) async fn cancel(port: &PortContext, relay: &Arc<Outbound>, doubts: &m
     while let Some(newest) = doubts.iter().rposition(is_open) {
         if let Some(shard) = shard_of(raft, doubts[newest].target) {
             let open = doubts.iter_mut().rev().filter(|doubt| is_open(doubt));
-            let run: Vec<_> = open
+            let mut run: Vec<_> = open
                 .take_while(|doubt| shard_of(raft, doubt.target) == Some(shard))
                 .collect();
+            if mutant!("cancel_oldest_first") {
+                run.reverse();
+            }
             let commands: Vec<_> = run.iter().map(|doubt| doubt.command()).collect();
             if let Ok(mut log) = RemoteLog::send(port, relay, shard, &commands).await {
                 for doubt in run {
@@ -122,8 +125,8 @@ async fn back_off(pause: &mut Duration) {
 impl Doubt {
     fn command(&self) -> Command {
         let (database, slot) = match self.target {
-            Target::Slot(slot) => (0, slot),
-            Target::FirstShard | Target::AllSlots => (1, 0),
+            Target::Slot(slot) if !mutant!("cancel_without_slot") => (0, slot),
+            Target::Slot(_) | Target::FirstShard | Target::AllSlots => (1, 0),
         };
         let mut number = self.number;
         if mutant!("floor_before_reply") {
