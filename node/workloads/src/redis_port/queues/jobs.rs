@@ -157,7 +157,7 @@ async fn work(
         } else {
             REPLY_TIME_MAX
         };
-    let deadline = leaves_at + HEALED_TIME_MAX;
+    let mut deadline = leaves_at + HEALED_TIME_MAX;
     let mut is_usable = link.send(&pops, deadline).await.is_some();
     for call in calls {
         let mut reply = link.receive(leaves_at).await;
@@ -173,14 +173,17 @@ async fn work(
                 .was_down(link.reached, sent, session.now_millis())
         {
             reply = link.receive(Instant::now() + PAUSE_MAX).await;
+            // A fault may last until the clients stop.
+            if !*session.env.stopped().borrow() {
+                deadline = Instant::now() + HEALED_TIME_MAX;
+            }
         }
         match reply.map(|reply| session.outcome(&[reply], taken)) {
-            Ok(Outcome::Unknown(_)) | Err(NoReply::Closed) => {
+            Ok(Outcome::Unknown(_)) | Err(_) => {
                 is_usable = false;
                 shared.lock().unanswered.push((call, link.reached, sent));
             }
-            // The worker dies, and the reply may be in flight.
-            Err(NoReply::Timeout) => session.end(call, &link.no_reply::<()>()),
+
             Ok(outcome) => session.end(call, &outcome),
         }
     }
