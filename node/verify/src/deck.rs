@@ -3,6 +3,8 @@
 //! Kinds come in shuffled rounds, so that each strikes before any repeats. In the first round each
 //! is alone, which shows its own effect. Later, a kill or a halt often joins it on another node:
 //! many bugs need two faults. Most faults aim at the leader.
+//!
+//! A kind that shows no effect in the first round strikes alone once more, at its end.
 
 use std::time::Duration;
 
@@ -30,17 +32,28 @@ pub(crate) struct Deck {
     /// The rest of this round.
     round: Vec<FaultKind>,
     dealt: usize,
+    /// How many faults the first round has.
+    alone_count: usize,
     rng: Random,
 }
 
 impl Deck {
     pub(crate) fn new(kinds: Vec<FaultKind>, nodes: Vec<u16>, rng: Random) -> Self {
         Self {
+            alone_count: kinds.len(),
             kinds,
             nodes,
             round: Vec::new(),
             dealt: 0,
             rng,
+        }
+    }
+
+    /// The last fault has shown nothing, as when its node was slow to answer already before it.
+    pub(crate) fn note_no_effect(&mut self, kind: FaultKind) {
+        if self.dealt <= self.kinds.len() {
+            self.round.insert(0, kind);
+            self.alone_count += 1;
         }
     }
 
@@ -51,7 +64,7 @@ impl Deck {
             self.rng.shuffle(&mut self.round);
         }
         let kind = self.round.pop()?;
-        let is_repeat = self.dealt >= self.kinds.len();
+        let is_repeat = self.dealt >= self.alone_count;
         self.dealt += 1;
         // The draws do not depend on the leader, so that a seed keeps its kinds and times.
         let rng = self.rng.fork(&format!("fault {}", self.dealt));
@@ -198,6 +211,21 @@ mod tests {
             };
             assert!(!first.iter().any(overlaps) && later.iter().any(overlaps));
         }
+    }
+
+    #[test]
+    fn a_kind_without_an_effect_ends_the_first_round_again() {
+        let mut deck = Deck::new(FaultKind::ALL.into(), vec![1, 2, 3], Random::new(1));
+        let kinds: Vec<_> = (0..2 * FaultKind::ALL.len())
+            .map(|_| {
+                let fault = deck.deal(Some(2)).unwrap();
+                assert!(!fault.text.contains(", and kill") && !fault.text.contains(", and halt"));
+                deck.note_no_effect(fault.kind);
+                fault.kind
+            })
+            .collect();
+        assert_eq!(kinds[..FaultKind::ALL.len()], kinds[FaultKind::ALL.len()..]);
+        assert!(deck.round.is_empty());
     }
 
     #[test]

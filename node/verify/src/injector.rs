@@ -73,6 +73,9 @@ impl Injector<'_> {
             self.env.history().nemesis(from, &fault.text, Mark::Begun);
             let effect = self.strike(&fault, &before).await;
             struck.push(fault.kind);
+            if effect.is_none() {
+                deck.note_no_effect(fault.kind);
+            }
             self.end(fault.kind_name(), fault.text, from, effect, say)
                 .await;
         }
