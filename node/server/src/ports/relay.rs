@@ -12,6 +12,7 @@
 mod destination;
 mod exchange;
 mod inbound;
+mod leader_check;
 mod log;
 mod message;
 mod numbers;

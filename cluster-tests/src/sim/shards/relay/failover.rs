@@ -58,9 +58,11 @@ enum Loss {
     Replies,
     /// All that it sends arrives when it returns.
     Output,
+    /// It hears its shard and answers the relay, but does not reach its shard.
+    OutputToShard,
 }
 
-const LOSSES: [Loss; 10] = [
+const LOSSES: [Loss; 12] = [
     Loss::Node(FaultKind::Kill, Cut::Reset),
     Loss::Node(FaultKind::PowerCut, Cut::Silent),
     Loss::Node(FaultKind::Freeze, Cut::Late),
@@ -71,6 +73,8 @@ const LOSSES: [Loss; 10] = [
     Loss::Replies,
     Loss::Output,
     Loss::Output,
+    Loss::OutputToShard,
+    Loss::OutputToShard,
 ];
 
 pub(super) fn lose_serving_node(run: &mut Sharded, route: &Route) -> Result<(), Failure> {
@@ -143,6 +147,7 @@ fn lose_during(run: &mut Sharded, route: &Route, cases: &[Case]) -> Result<(), F
     match loss {
         Loss::Node(kind, how) => faults::set(&mut run.world.cluster, kind, &[victim], Some(how)),
         Loss::Replies => cut(run, &[victim], &route.relaying, Cut::Silent),
+        Loss::OutputToShard => cut(run, &[victim], &route.serving, Cut::Late),
         Loss::Output => cut(run, &[victim], &run.world.cluster.ids(), Cut::Late),
     }
     // It returns between the cancels, or after all replies.

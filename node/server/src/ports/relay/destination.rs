@@ -20,7 +20,7 @@ pub(super) struct Destination {
     pub(super) needs_redis: bool,
 }
 
-/// A node that has a leader.
+/// A node that leads, or reaches its leader.
 #[derive(Clone, Copy)]
 pub(super) struct ReadyNode {
     pub(super) node: NodeId,

@@ -12,6 +12,7 @@ use kelp_seams::{Clock, mutant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::leader_check::LeaderCheck;
 use super::message::{self, Origin, Readiness, Request, Service, StreamEnd, TAKES_NUMBERS, Turn};
 use super::outbound::LONG_TIME_MAX;
 use super::stream::Stream;
@@ -24,6 +25,7 @@ use crate::base::task;
 use crate::ports::connections::connection::{self, End, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::connections::{PortContext, log_panic};
+use crate::replica::leadership::LeaderLocation;
 
 /// New streams that wait for their port: more than the clients of a node.
 const WAITING_COUNT_MAX: usize = 1 << 16;
@@ -39,6 +41,7 @@ pub(crate) struct Inbound {
     /// By [`Service`].
     services: [OnceLock<mpsc::Sender<(Origin, Stream)>>; 4],
     trunks: Mutex<BTreeMap<(NodeId, u64), Known>>,
+    leader_check: LeaderCheck,
 }
 
 struct Known {
@@ -94,8 +97,13 @@ impl Inbound {
     }
 
     fn probe(&self, needs_redis: bool) -> Readiness {
-        let port = self.serving_port();
-        if port.is_none_or(|port| port.replica.leadership.route().is_none()) {
+        let has_leader = |port: Arc<PortContext>| match port.replica.leadership.route() {
+            Some(LeaderLocation::Peer(leader)) => {
+                self.leader_check.reaches(&port.replica.raft, leader)
+            }
+            route => route.is_some(),
+        };
+        if !self.serving_port().is_some_and(has_leader) {
             Readiness::Unready
         } else if needs_redis && self.services[Service::Redis as usize].get().is_none() {
             Readiness::NoRedisPort
