@@ -15,6 +15,9 @@ use crate::base::task;
 /// Many round trips, and it leaves a relayed command the time to go to another node.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 
+/// A node that a relay uses is probed ten times a second. After so long a pause, old checks say nothing.
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
 #[derive(Default)]
 pub(super) struct LeaderCheck(Arc<Mutex<State>>);
 
@@ -22,6 +25,7 @@ pub(super) struct LeaderCheck(Arc<Mutex<State>>);
 struct State {
     /// The leader that has answered no check since then.
     silent: Option<(NodeId, Instant)>,
+    probed: Option<Instant>,
     is_running: bool,
 }
 
@@ -29,7 +33,13 @@ impl LeaderCheck {
     /// Whether the earlier checks were answered. It starts the next one.
     pub(super) fn reaches(&self, raft: &Raft, leader: NodeId) -> bool {
         let mut state = lock(&self.0);
-        state.silent.take_if(|(known, _)| *known != leader);
+        let is_stale = state
+            .probed
+            .replace(Instant::now())
+            .is_some_and(|at| at.elapsed() > PAUSE_MAX);
+        state
+            .silent
+            .take_if(|(known, _)| is_stale || *known != leader);
         let (_, since) = *state.silent.get_or_insert((leader, Instant::now()));
         if !std::mem::replace(&mut state.is_running, true) {
             let (shared, raft) = (Arc::clone(&self.0), raft.clone());
