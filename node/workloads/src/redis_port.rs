@@ -155,10 +155,6 @@ impl<T: Traffic> Workload for Runner<T> {
                 let mut session = Session::new(&env, host, None).for_last_reads(nodes);
                 while T::last_read(&shared, &mut session).await.is_none() {
                     env.verify_reports()?;
-                    // A node that was removed while it was down ends only when it learns that.
-                    if T::ENDS_AT_EACH_NODE && !env.healthy_nodes().contains(&nodes[0]) {
-                        break;
-                    }
                     if Instant::now() >= deadline {
                         let server = match nodes {
                             [node] => format!("node {node}"),

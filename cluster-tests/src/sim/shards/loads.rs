@@ -70,6 +70,18 @@ impl Sharded {
 
     /// Stops the workloads and checks them. The faults must have ended.
     pub(super) fn finish_loads(&mut self) -> Result<(), Failure> {
+        // A removed node can do nothing more for its clients, also before it learns that and ends.
+        let members: Vec<_> = self
+            .shards()
+            .into_iter()
+            .flat_map(|shard| self.members(shard))
+            .collect();
+        for Load { env, .. } in &self.loads {
+            for node in env.nodes().iter().filter(|node| !members.contains(node)) {
+                env.give_up(*node);
+                env.record_down(*node);
+            }
+        }
         let reads = self.loads.iter().map(|load| {
             load.stop.send_replace(true);
             load.workload.last_reads(&load.env)

@@ -96,15 +96,24 @@ impl Sharded {
         };
         let newest = self.world.cluster.newest_id();
         self.insist(add, |run| run.world.cluster.newest_id() > newest)?;
-        let gone = *self.rng.pick(&before);
-        let remove = RequestedChange::Remove {
-            id: gone.get(),
-            force: false,
+        let remove = |run: &mut Self, gone: NodeId| {
+            let change = RequestedChange::Remove {
+                id: gone.get(),
+                force: false,
+            };
+            run.insist(
+                |_| request(change.clone()),
+                |run| !run.members(shard).contains(&gone),
+            )
         };
-        self.insist(
-            |_| request(remove.clone()),
-            |run| !run.members(shard).contains(&gone),
-        )?;
+        let gone = *self.rng.pick(&before);
+        remove(self, gone)?;
+        // An addition with an unknown outcome keeps its id until it is repeated or removed.
+        for node in self.members(shard) {
+            if !self.world.cluster.has(node) {
+                remove(self, node)?;
+            }
+        }
         self.board.count("members replaced");
         Ok(())
     }
