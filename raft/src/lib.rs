@@ -86,11 +86,11 @@ pub use kelp_state::{
     AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts, shard,
 };
 pub use kelp_state::{
-    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
-    SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
+    COSTS_FEATURES, Divergence, EPOCH_FEATURES, Epoch, Lineage, Position, RELAY_FEATURES, Relation,
 };
 pub use kelp_state::{
-    Divergence, EPOCH_FEATURES, Epoch, Lineage, Position, RELAY_FEATURES, Relation,
+    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
+    SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
 };
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{

@@ -22,7 +22,7 @@ use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, RELAY_FEATURES, Reply, Request,
+    COSTS_FEATURES, Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request,
     Result, Store,
 };
 
@@ -95,7 +95,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: RELAY_FEATURES,
+            features: COSTS_FEATURES,
             user_id: 0,
             database,
             version: RespVersion::V2,

@@ -110,3 +110,6 @@ pub const EPOCH_FEATURES: u32 = 17;
 
 /// The feature version that keeps the guarantees of one group through the relay.
 pub const RELAY_FEATURES: u32 = 18;
+
+/// The feature version that makes large keys cheaper in use.
+pub const COSTS_FEATURES: u32 = 19;

@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::layout::{owner_of, record_key};
 use crate::stored::Stored;
 use crate::{
-    Context, Direction, Environment, Event, MemoryStore, OWN_COMMANDS_FEATURES, Outcome, Overlay,
+    COSTS_FEATURES, Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay,
     RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
 };
 
@@ -46,7 +46,7 @@ impl Server {
             environment,
             version: RespVersion::V2,
             database: 0,
-            features: OWN_COMMANDS_FEATURES,
+            features: COSTS_FEATURES,
             cost: (0, 0),
         }
     }
@@ -323,7 +323,8 @@ pub(crate) fn assert_as_recorded(
     normalize: impl Fn(&str, &mut Reply),
 ) {
     assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, &normalize);
-    assert_as_recorded_at(OWN_COMMANDS_FEATURES, name, lines, &normalize);
+    assert_as_recorded_at(COSTS_FEATURES - 1, name, lines, &normalize);
+    assert_as_recorded_at(COSTS_FEATURES, name, lines, &normalize);
 }
 
 /// Like `assert_as_recorded`, at a feature version.

@@ -25,6 +25,7 @@
 //! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
 //! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
 //! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
+//! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it |
 
 use kelp_storage::SstableFormat;
 
@@ -134,6 +135,9 @@ pub const EPOCH_FEATURES: u32 = kelp_redis::EPOCH_FEATURES;
 
 /// The feature version that keeps the guarantees of one group through the relay.
 pub const RELAY_FEATURES: u32 = kelp_redis::RELAY_FEATURES;
+
+/// The feature version that makes large keys cheaper in use.
+pub const COSTS_FEATURES: u32 = kelp_redis::COSTS_FEATURES;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {
