@@ -79,7 +79,8 @@ pub use kelp_state::{
     StateError, StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId,
     SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
     TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, WholeChanges,
-    access, decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
+    access, decode_replies, deferred_from, encode_replies, indexed_head_bytes, is_digest,
+    reference, sstable_format,
 };
 #[doc(hidden)]
 pub use kelp_state::{

@@ -364,6 +364,12 @@ impl Database {
         self.shared.catalog.write_format(format);
     }
 
+    /// Repeats the first `head_bytes` of large values without a TTL in the indexes of new tables, for
+    /// [`needing_only_heads`](crate::RangeIterator::needing_only_heads). It is 0 after each open.
+    pub fn index_value_heads(&self, head_bytes: u8) {
+        self.shared.catalog.index_value_heads(head_bytes);
+    }
+
     /// A snapshot of the counters.
     pub fn metrics(&self) -> StorageMetrics {
         metrics::collect(&self.shared)

@@ -25,9 +25,11 @@
 //! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
 //! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
 //! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
-//! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it |
+//! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables |
 
 use kelp_storage::SstableFormat;
+
+use crate::state::INDEXED_HEAD_BYTES;
 
 use crate::model::{
     COMMAND_BYTES_MAX, CommandOpcode, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
@@ -164,6 +166,15 @@ pub fn sstable_format(features: u32) -> SstableFormat {
         SstableFormat::V1
     } else {
         SstableFormat::V2
+    }
+}
+
+/// The argument of [`index_value_heads`](kelp_storage::Database::index_value_heads) at this feature version.
+pub const fn indexed_head_bytes(features: u32) -> u8 {
+    if features < COSTS_FEATURES {
+        0
+    } else {
+        INDEXED_HEAD_BYTES
     }
 }
 

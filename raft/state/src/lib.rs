@@ -43,7 +43,7 @@ pub use counts::{
 };
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
-    RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
+    RELEASE_0_3_FEATURES, UnknownFeatures, indexed_head_bytes, sstable_format,
 };
 pub use features::{
     COSTS_FEATURES, EPOCH_FEATURES, OPERATION_FEATURES, OWN_COMMANDS_FEATURES, RELAY_FEATURES,

@@ -46,7 +46,7 @@ pub(crate) use meta::{
 };
 pub use progress::NodeProgress;
 pub use record::Record;
-pub(crate) use record::{Form, RECORD_HEAD_BYTES, put_record_head};
+pub(crate) use record::{Form, INDEXED_HEAD_BYTES, RECORD_HEAD_BYTES, put_record_head};
 #[cfg(test)]
 pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;

@@ -89,6 +89,8 @@ pub(crate) struct Catalog {
     space: Arc<DiskSpace>,
     /// The format of new tables.
     format: Mutex<SstableFormat>,
+    /// Their [`SstableOptions::head_bytes`].
+    head_bytes: Mutex<u8>,
     /// Held over a write and sync of the manifest, never over reading or writing tables.
     inner: Mutex<Inner>,
     /// Once set, another process may own the directory. Set with `inner` locked.
@@ -135,9 +137,16 @@ impl Catalog {
         *lock(&self.format) = format;
     }
 
+    pub(crate) fn index_value_heads(&self, head_bytes: u8) {
+        *lock(&self.head_bytes) = head_bytes;
+    }
+
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> SstableOptions {
         let format = *lock(&self.format);
-        version.options().table(level, format)
+        SstableOptions {
+            head_bytes: *lock(&self.head_bytes),
+            ..version.options().table(level, format)
+        }
     }
 
     pub(crate) fn events(&self) -> &Arc<Events> {

@@ -300,7 +300,7 @@ impl Count {
 impl KeyScan {
     fn new(view: &StateView, scope: KeyScope) -> Result<Self, StateError> {
         Ok(Self {
-            spans: Spans::new(scope.spans.clone()),
+            spans: Spans::of_heads(scope.spans.clone()),
             scope,
             count: Count {
                 view: view.clone(),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kelp_redis::Span;
 use kelp_storage::{Direction, ReadView, StorageError};
 
-use crate::state::StateError;
+use crate::state::{INDEXED_HEAD_BYTES, StateError};
 
 /// A step reads about this many bytes, which takes a millisecond or two.
 const STEP_BYTES_MAX: usize = 4 << 20;
@@ -19,16 +19,30 @@ const DELETED_COUNT_MAX: usize = 256;
 
 /// The rows that are left to read. The last span is next.
 #[derive(Clone)]
-pub(super) struct Spans(Vec<Span>);
+pub(super) struct Spans {
+    left: Vec<Span>,
+    needs_values: bool,
+}
 
 impl Spans {
     pub(super) fn new(mut spans: Vec<Span>) -> Self {
         spans.reverse();
-        Self(spans)
+        Self {
+            left: spans,
+            needs_values: true,
+        }
+    }
+
+    /// For spans of records, which may then be cut to their heads.
+    pub(super) fn of_heads(spans: Vec<Span>) -> Self {
+        Self {
+            needs_values: false,
+            ..Self::new(spans)
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.left.is_empty()
     }
 
     /// Passes the next keys and values to `visit`.
@@ -38,9 +52,12 @@ impl Spans {
         visit: &mut dyn FnMut(&Bytes, Bytes) -> Result<(), StateError>,
     ) -> Result<(), StateError> {
         let mut bytes = 0;
-        while let Some(Span { start, end }) = self.0.pop() {
+        while let Some(Span { start, end }) = self.left.pop() {
             let bounds = (Bound::Included(start), Bound::Excluded(end.clone()));
-            let rows = view.range(bounds, Direction::Forward);
+            let mut rows = view.range(bounds, Direction::Forward);
+            if !self.needs_values {
+                rows = rows.needing_only_heads(INDEXED_HEAD_BYTES);
+            }
             for row in rows.pausing_after_deleted(DELETED_COUNT_MAX) {
                 let key = match row {
                     Ok((key, value)) => {
@@ -55,7 +72,7 @@ impl Spans {
                     Err(error) => return Err(error.into()),
                 };
                 if bytes >= STEP_BYTES_MAX {
-                    self.0.push([&key[..], &[0]].concat().into()..end);
+                    self.left.push([&key[..], &[0]].concat().into()..end);
                     return Ok(());
                 }
             }

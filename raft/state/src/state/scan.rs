@@ -8,7 +8,7 @@ use kelp_storage::{Direction, RangeIterator, StorageError};
 
 use super::StateError;
 use super::key::{RECORD, record_key};
-use super::record::{Form, Record};
+use super::record::{Form, INDEXED_HEAD_BYTES, Record};
 use super::view::StateView;
 use crate::model::DecodeError;
 
@@ -73,8 +73,16 @@ pub struct Scan {
     /// `None` when there is nothing more to read.
     entries: Option<RangeIterator>,
     has_collections: bool,
-    is_keys_only: bool,
+    values: Values,
     kind: Kind,
+}
+
+/// The values that a scan returns. The others are empty.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Values {
+    None,
+    InRecords,
+    All,
 }
 
 impl Scan {
@@ -90,7 +98,7 @@ impl Scan {
             view,
             entries,
             has_collections: false,
-            is_keys_only: false,
+            values: Values::All,
             kind: Kind::String,
         }
     }
@@ -108,7 +116,20 @@ impl Scan {
     #[must_use]
     pub fn keys_only(self) -> Self {
         Self {
-            is_keys_only: true,
+            values: self.values.min(Values::InRecords),
+            ..self
+        }
+    }
+
+    /// Like [`Scan::keys_only`], but all values are empty. A large record is then not read if its
+    /// table has its head in the index.
+    #[must_use]
+    pub fn without_values(self) -> Self {
+        Self {
+            entries: self
+                .entries
+                .map(|entries| entries.needing_only_heads(INDEXED_HEAD_BYTES)),
+            values: Values::None,
             ..self
         }
     }
@@ -135,7 +156,9 @@ impl Scan {
         if !self.view.is_live(&record)? {
             return Ok(None);
         }
-        if form == Form::Segments && self.is_keys_only {
+        if self.values == Values::None
+            || (form == Form::Segments && self.values == Values::InRecords)
+        {
             record.value = Bytes::new();
         } else if form == Form::Segments {
             record = match self.view.assemble(key, record) {

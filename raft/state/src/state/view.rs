@@ -211,7 +211,7 @@ impl StateView {
         for record in self
             .scan(range)
             .with_collections()
-            .keys_only()
+            .without_values()
             .take(count_max)
         {
             record?;

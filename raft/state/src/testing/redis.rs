@@ -66,7 +66,7 @@ pub struct FlushedState {
     pub executor: Arc<SteppedExecutor>,
     pub disk: Arc<FaultFs>,
     files: MemFs,
-    _database: Database,
+    pub database: Database,
 }
 
 impl Default for FlushedState {
@@ -102,7 +102,7 @@ impl FlushedState {
             executor,
             disk,
             files,
-            _database: opened.database,
+            database: opened.database,
         }
     }
 }

@@ -20,12 +20,12 @@ pub(super) enum Cursor {
 }
 
 impl Cursor {
-    /// See [`StoreCursor::omit_values`].
-    pub(super) fn omit_values(&mut self) {
+    /// Allows it to cut values to `head_bytes`, where that saves a read.
+    pub(super) fn cut_values(&mut self, head_bytes: u8) {
         match self {
-            Self::Memtable(_) => {}
-            Self::Tables(cursor) => cursor.omit_values(),
-            Self::Tree(cursor) => cursor.omit_values(),
+            Self::Tables(cursor) => cursor.cut_values(head_bytes),
+            Self::Tree(cursor) if head_bytes == 0 => cursor.omit_values(),
+            Self::Tree(_) | Self::Memtable(_) => {}
         }
     }
 

@@ -131,6 +131,15 @@ impl RangeIterator {
         self
     }
 
+    /// For a caller that needs only the first `head_bytes` of each value. A value is cut to that
+    /// length where this saves reading it; see
+    /// [`Database::index_value_heads`](crate::Database::index_value_heads). Others stay complete.
+    #[must_use]
+    pub fn needing_only_heads(mut self, head_bytes: u8) -> Self {
+        self.cut_values(head_bytes);
+        self
+    }
+
     /// Like [`next`](Iterator::next), but lends key and value until the next call, which costs
     /// less. The two calls can be mixed.
     #[inline]
@@ -162,10 +171,13 @@ impl RangeIterator {
 
     /// Allows the scan to yield an empty value where that saves reading the real one.
     pub(crate) fn omit_values(&mut self) {
-        self.merge
-            .sources_mut()
-            .iter_mut()
-            .for_each(Cursor::omit_values);
+        self.cut_values(0);
+    }
+
+    fn cut_values(&mut self, head_bytes: u8) {
+        for source in self.merge.sources_mut() {
+            source.cut_values(head_bytes);
+        }
     }
 
     /// The entry that `advance` has found.

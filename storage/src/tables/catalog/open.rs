@@ -167,6 +167,7 @@ impl CatalogRecovery {
             setup,
             time: Arc::new(time),
             events: Arc::default(),
+            head_bytes: Mutex::new(0),
             format: Mutex::default(),
             next_number: AtomicU64::new(next_number.get()),
             dead_files: self.dead_files,

@@ -65,9 +65,9 @@ impl SstableCursor {
         self
     }
 
-    /// Allows it to omit large values: the stored form of one is then only its expiry time, if any.
-    pub(crate) fn omit_values(&mut self) {
-        self.entries.omit_values(self.sequence);
+    /// Allows it to cut large values to `head_bytes`. The stored form keeps the expiry time, if any.
+    pub(crate) fn cut_values(&mut self, head_bytes: u8) {
+        self.entries.cut_values(head_bytes, self.sequence);
     }
 
     /// Moves to the next key within `bounds`; false if there is none. It also stops at tombstones,

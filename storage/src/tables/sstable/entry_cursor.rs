@@ -26,7 +26,8 @@ pub(crate) struct EntryCursor {
     kept_bytes_left: usize,
     /// Whether it fails instead of reading the disk.
     pub(super) is_cached_only: bool,
-    omits_values: bool,
+    /// Set if it may cut a large value to this length.
+    head_bytes: Option<u8>,
     /// Boxed, because each scan moves its cursors.
     read_ahead: Option<Box<ReadAhead>>,
 }
@@ -50,7 +51,7 @@ impl EntryCursor {
             levels: Vec::new(),
             kept_bytes_left: KEPT_BYTES_MAX,
             is_cached_only: false,
-            omits_values: false,
+            head_bytes: None,
             read_ahead: None,
         }
     }
@@ -71,9 +72,9 @@ impl EntryCursor {
         }
     }
 
-    /// Allows it to omit large values, for a read at `sequence`.
-    pub(super) fn omit_values(&mut self, sequence: SequenceNumber) {
-        self.omits_values = self.reader.can_omit_values(sequence);
+    /// Allows it to cut large values to `head_bytes`, for a read at `sequence`.
+    pub(super) fn cut_values(&mut self, head_bytes: u8, sequence: SequenceNumber) {
+        self.head_bytes = self.reader.can_omit_values(sequence).then_some(head_bytes);
     }
 
     /// The current user key and trailer, if the cursor is valid.
@@ -207,11 +208,14 @@ impl EntryCursor {
         let keep = self.kept_bytes_left > 0;
         let is_data = self.levels.len() + 1 == self.reader.depth();
         let (separator, mark) = (parent.cursor.user_key(), parent.cursor.trailer());
-        let block = if self.omits_values
+        let block = if let Some(head_bytes) = self.head_bytes
             && is_data
-            && let Some(block) =
-                large_entry::block(separator, mark, self.reader.properties().sequence_max)
-        {
+            && let Some(block) = large_entry::block(
+                separator,
+                mark,
+                self.reader.properties().sequence_max,
+                head_bytes,
+            ) {
             block
         } else if self.is_cached_only {
             self.reader.block_in_memory(handle, keep)?

@@ -73,6 +73,8 @@ pub(crate) struct SstableOptions {
     /// Whether a longer index stays in one piece, and so in memory, if it is short for its keys. That
     /// spares each lookup one of its two blocks.
     pub(crate) keeps_short_index: bool,
+    /// The index repeats this many bytes from the start of each large value.
+    pub(crate) head_bytes: u8,
 }
 
 impl Default for SstableOptions {
@@ -84,6 +86,7 @@ impl Default for SstableOptions {
             hash_index: true,
             index_bytes_max: INDEX_BYTES_MAX,
             keeps_short_index: false,
+            head_bytes: 0,
         }
     }
 }
@@ -224,7 +227,8 @@ impl SstableWriter {
         }
         self.large = None;
         if self.block.is_empty() {
-            self.large = large_entry::separator(user_key, trailer.kind(), value);
+            self.large =
+                large_entry::separator(user_key, trailer.kind(), value, self.options.head_bytes);
         }
         let hash = filter::hash(user_key);
         if value.len() > COPIED_VALUE_BYTES_MAX {

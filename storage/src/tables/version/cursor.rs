@@ -30,7 +30,7 @@ pub(crate) struct VersionCursor {
     has_ranges: bool,
     open: Option<SstableCursor>,
     is_cached_only: bool,
-    omits_values: bool,
+    head_bytes: Option<u8>,
 }
 
 impl Version {
@@ -52,7 +52,7 @@ impl Version {
             direction,
             open: None,
             is_cached_only: false,
-            omits_values: false,
+            head_bytes: None,
         };
         let newest = self.level(0).iter().enumerate();
         let newest = newest
@@ -74,11 +74,11 @@ impl VersionCursor {
         self
     }
 
-    /// See [`SstableCursor::omit_values`].
-    pub(crate) fn omit_values(&mut self) {
-        self.omits_values = true;
+    /// See [`SstableCursor::cut_values`].
+    pub(crate) fn cut_values(&mut self, head_bytes: u8) {
+        self.head_bytes = Some(head_bytes);
         if let Some(cursor) = &mut self.open {
-            cursor.omit_values();
+            cursor.cut_values(head_bytes);
         }
     }
 
@@ -142,8 +142,8 @@ impl VersionCursor {
         let table = &self.version.level(self.level)[place];
         let cursor = SstableCursor::new(Arc::clone(table.reader()), self.sequence, self.direction);
         self.open = Some(cursor.cached_only(self.is_cached_only));
-        if self.omits_values {
-            self.omit_values();
+        if let Some(head_bytes) = self.head_bytes {
+            self.cut_values(head_bytes);
         }
         true
     }

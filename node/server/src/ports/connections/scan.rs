@@ -224,7 +224,7 @@ impl ScanJob {
             scan = scan.with_collections();
         }
         if self.keys_only {
-            scan = scan.keys_only();
+            scan = scan.without_values();
         }
         scan.steps(SKIPPED_STEP)
     }

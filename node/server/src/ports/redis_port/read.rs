@@ -185,7 +185,7 @@ impl KeyFilter {
             let mut steps = view
                 .scan(range)
                 .with_collections()
-                .keys_only()
+                .without_values()
                 .steps(SKIPPED_STEP);
             std::iter::from_fn(move || Some((steps.next()?, steps.kind())))
         });
@@ -240,7 +240,7 @@ pub(super) fn keys(
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
     let mut keys_left = limit.walked_keys_max;
     let ranges = readable(rights, database, pattern.prefix(), None);
-    let scans = ranges.map(|range| view.scan(range).with_collections().keys_only());
+    let scans = ranges.map(|range| view.scan(range).with_collections().without_values());
     for step in scans.flat_map(|scan| scan.steps(SKIPPED_STEP)) {
         let (count, key) = match step? {
             ScanStep::Record(key, _) => (1, Some(key)),
@@ -286,7 +286,7 @@ pub(super) fn records(
     prefix: &[u8],
 ) -> impl Iterator<Item = Result<(Bytes, Record), StateError>> {
     readable(rights, database, prefix, None)
-        .flat_map(|range| view.scan(range).with_collections().keys_only())
+        .flat_map(|range| view.scan(range).with_collections().without_values())
 }
 
 /// The ranges of the readable keys that have a prefix and follow `after`, in order. Some may be empty.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{KnownFeatures, NodeId, Operation, PeerBus, PeerClass, sstable_format};
+use kelp_raft::{
+    KnownFeatures, NodeId, Operation, PeerBus, PeerClass, indexed_head_bytes, sstable_format,
+};
 use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::time::sleep;
@@ -47,6 +49,7 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
             }
         };
         database.write_sstables(sstable_format(used));
+        database.index_value_heads(indexed_head_bytes(used));
         if used >= replica.hold.offered(&replica.raft).newest || !replica.leads() {
             continue;
         }

@@ -236,3 +236,49 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
+    let walk = |features| {
+        let mut state = Counted::new();
+        state
+            .state
+            .database
+            .index_value_heads(crate::indexed_head_bytes(features));
+        let value = "v".repeat(6_000);
+        for number in 0..30 {
+            let ttl = ["", " px 5", " px 5000"][number % 3];
+            state.run(&format!("set key{number} {value}{ttl}"));
+        }
+        state.now += 10;
+        state.run("hset small field value");
+        let state = state.restarted();
+        let reads = || {
+            let metrics = state.state.database.metrics();
+            metrics.block_cache_hits + metrics.block_cache_misses
+        };
+        let scan = || {
+            state
+                .counts
+                .view()
+                .scan(ScanRange::all(0))
+                .with_collections()
+        };
+        let before = reads();
+        let found: Vec<_> = scan().without_values().map(Result::unwrap).collect();
+        let scanned = reads();
+        assert_eq!((found.len(), state.count(&all(0))), (21, 21));
+        let counts = [scanned - before, reads() - scanned];
+        let mut expected: Vec<_> = scan().map(Result::unwrap).collect();
+        for (_, record) in &mut expected {
+            record.value.clear();
+        }
+        assert_eq!(found, expected);
+        counts
+    };
+    let [old, new] = [crate::COSTS_FEATURES - 1, crate::COSTS_FEATURES].map(walk);
+    assert!(
+        new[0] + 30 <= old[0] && new[1] + 30 <= old[1],
+        "{old:?} {new:?}"
+    );
+}

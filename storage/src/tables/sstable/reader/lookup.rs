@@ -117,7 +117,7 @@ impl SstableReader {
                 .filter(|own| reads == Reads::NoLargeValue && own.trailer != Trailer::AFTER_ALL);
             let block = marked.and_then(|entry| {
                 let separator = index.key_of(&entry, user_key)?;
-                large_entry::block(&separator, entry.trailer, self.properties.sequence_max)
+                large_entry::block(&separator, entry.trailer, self.properties.sequence_max, 0)
             });
             block.map_or_else(|| self.load(handle, reads), |block| Ok(Some(block)))
         };

@@ -44,7 +44,7 @@ fn the_golden_indexes_answer_for_large_values() {
         });
         let scan = |bounds, direction| {
             let mut cursor = SstableCursor::new(Arc::clone(&reader), now, direction);
-            cursor.omit_values();
+            cursor.cut_values(0);
             std::iter::from_fn(move || cursor.advance(&bounds).unwrap().then(|| cursor.entry()))
         };
         for (at, (key, change)) in omitted.iter().enumerate() {
@@ -62,6 +62,57 @@ fn the_golden_indexes_answer_for_large_values() {
                 scan((Unbounded, Included(key.clone())), Reverse).eq(through.iter().rev().cloned())
             );
         }
+    }
+}
+
+#[test]
+fn the_golden_indexes_have_the_heads_of_large_values() {
+    let value = |bytes| (1..=u8::MAX).cycle().take(bytes).collect::<Vec<_>>();
+    for (number, index_bytes_max) in [(12, 10_000), (13, 120)] {
+        let (disk, now) = (disk(), SequenceNumber::new(5));
+        let options = SstableOptions {
+            index_bytes_max,
+            head_bytes: 18,
+            ..SstableOptions::default()
+        };
+        let mut writer = SstableWriter::create(&disk, directory(), birth(number), options).unwrap();
+        for (key, kind, bytes, _) in ENTRIES {
+            writer
+                .add(key, Trailer::new(now, kind), &value(bytes))
+                .unwrap();
+        }
+        writer
+            .add(b"e", Trailer::new(now, Kind::Put), &value(2_048))
+            .unwrap();
+        writer.finish(RangeSet::default()).unwrap();
+        let reader = golden_table(&disk, number);
+        let keys = ENTRIES.iter().map(|entry| entry.0).chain([&b"e"[..]]);
+        // With a head, the separator of the fifth key would also be above the next key.
+        let complete = [5_000, 10, 5_000, 5_000, 5_000, 0, 5_000, 2_048];
+        for (head_bytes, lengths) in [
+            (0, [0, 10, 8, 5_000, 5_000, 0, 8, 0]),
+            (3, [3, 10, 5_000, 5_000, 5_000, 0, 5_000, 3]),
+            (18, [18, 10, 5_000, 5_000, 5_000, 0, 5_000, 18]),
+            (19, complete),
+        ] {
+            let mut expected: Vec<_> = keys.clone().zip(lengths.map(value)).collect();
+            for direction in [Forward, Reverse] {
+                let mut cursor = SstableCursor::new(Arc::clone(&reader), now, direction);
+                cursor.cut_values(head_bytes);
+                for (key, value) in &expected {
+                    assert!(cursor.advance(&(Unbounded, Unbounded)).unwrap());
+                    assert_eq!((cursor.key(), cursor.value_slice()), (*key, &value[..]));
+                }
+                assert!(!cursor.advance(&(Unbounded, Unbounded)).unwrap());
+                expected.reverse();
+            }
+        }
+        for (key, bytes) in keys.zip(complete) {
+            assert_eq!(reader.get(key, now).unwrap().unwrap().value, value(bytes));
+        }
+        let get = |key: &[u8]| reader.get_omitting_value(key, now).unwrap();
+        assert_eq!(get(b"e").unwrap().value, "");
+        assert_eq!(get(b"\0"), None, "between a key and its separator");
     }
 }
 
