@@ -50,7 +50,7 @@ use crate::log::wal::flusher::shared::SharedWriter;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::{Log, LogNumber, LogShared, LogState};
 use crate::tables::catalog::{Catalog, KeyspaceOptions};
-use crate::tables::sstable::SstableFormat;
+use crate::tables::sstable::{SstableFormat, TableMemory};
 use crate::upkeep::compaction::CompactionCounters;
 use crate::upkeep::flush::{FlushParts, flush_at_close};
 use crate::upkeep::ingest::{Ingest, IngestParts};
@@ -117,7 +117,7 @@ impl Database {
         options: DatabaseOptions,
         seams: Seams,
     ) -> Result<Self, OpenError> {
-        open::open(directory, options, seams)
+        Self::open_with_table_memory(directory, options, seams, TableMemory::UNLIMITED)
     }
 
     /// Returns log `number`, creating it if needed. Handles for one number share the same log.

@@ -87,6 +87,8 @@ pub struct StorageMetrics {
     pub open_tables: usize,
     /// Memory of cached blocks.
     pub block_cache_bytes: u64,
+    /// Memory of the filters and indexes of tables, besides the cache.
+    pub table_memory_bytes: usize,
     /// Blocks and rows that were found in the cache.
     pub block_cache_hits: u64,
     /// Blocks that were not in the cache.

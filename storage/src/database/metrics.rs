@@ -20,6 +20,7 @@ pub(super) fn collect(shared: &Shared) -> StorageMetrics {
     let files = shared.catalog.cache().files();
     metrics.open_tables = files.map_or(0, OpenFiles::count);
     metrics.block_cache_bytes = shared.catalog.cache().bytes();
+    metrics.table_memory_bytes = shared.catalog.cache().table_memory().bytes();
     shared.catalog.cache().counters().fill(&mut metrics);
     metrics.block_cache_hits += shared.catalog.cache().rows().hit_count();
     metrics

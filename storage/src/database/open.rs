@@ -30,20 +30,30 @@ pub(super) const LOCK_NAME: &str = "LOCK";
 /// Files that an interrupted first open may leave before IDENTITY exists.
 const BEFORE_IDENTITY: [&str; 3] = [LOCK_NAME, hard_state::FILE_NAME, identity::TEMPORARY_NAME];
 
-pub(super) fn open(
-    directory: &Path,
-    options: DatabaseOptions,
-    seams: Seams,
-) -> Result<Database, OpenError> {
-    open_or_create_as(directory, options, seams, None)
+impl Database {
+    /// Like [`open`](Self::open), with a limit on the memory of the filters and indexes of tables.
+    /// A lookup reads a block of each table whose filter does not fit. The root of each index
+    /// stays in memory, also beyond the limit.
+    ///
+    /// # Errors
+    /// As for `open`.
+    pub fn open_with_table_memory(
+        directory: &Path,
+        options: DatabaseOptions,
+        seams: Seams,
+        bytes_max: usize,
+    ) -> Result<Self, OpenError> {
+        open_or_create_as(directory, options, seams, None, bytes_max)
+    }
 }
 
-/// Like `open`. A new database gets the id `wanted`, or else a random one.
+/// Opens or creates a database. A new database gets the id `wanted`, or else a random one.
 pub(super) fn open_or_create_as(
     directory: &Path,
     options: DatabaseOptions,
     seams: Seams,
     wanted: Option<DatabaseId>,
+    table_memory_bytes: usize,
 ) -> Result<Database, OpenError> {
     let vfs = &*seams.vfs;
     let directory = &*absolute(vfs, directory)?;
@@ -54,7 +64,14 @@ pub(super) fn open_or_create_as(
     if !exists(vfs, &directory.join(identity::FILE_NAME))? {
         create(&seams, directory, wanted)?;
     }
-    open_locked(directory, options, seams, lock, Votes::OfLog)
+    open_locked(
+        directory,
+        options,
+        seams,
+        lock,
+        Votes::OfLog,
+        table_memory_bytes,
+    )
 }
 
 /// Loads the identity of a directory that must have one.
@@ -93,10 +110,12 @@ pub(super) fn open_locked(
     seams: Seams,
     lock: Box<dyn VfsLock>,
     votes: Votes,
+    table_memory_bytes: usize,
 ) -> Result<Database, OpenError> {
     let vfs = &*seams.vfs;
     let options = options.fitted_to(vfs, directory);
-    let (mut recovered, catalog) = check_twice(directory, &options, &seams, votes)?;
+    let (mut recovered, catalog) =
+        check_twice(directory, &options, &seams, votes, table_memory_bytes)?;
     let (hard_state, recovery) = (&recovered.hard_state, &mut recovered.recovery);
     hard_state.make_durable(directory)?;
     // Save the durable end of the log first: the repair removes the evidence for it.
@@ -137,14 +156,15 @@ fn check_twice(
     options: &DatabaseOptions,
     seams: &Seams,
     votes: Votes,
+    table_memory_bytes: usize,
 ) -> Result<Checked, OpenError> {
     let damage = |checked: &Result<Checked, OpenError>| checked.as_ref().err()?.damage();
-    let first = check(directory, options, seams, votes);
+    let first = check(directory, options, seams, votes, table_memory_bytes);
     let Some(found) = damage(&first) else {
         return first;
     };
     tracing::warn!(%found, "the directory is checked once more");
-    let second = check(directory, options, seams, votes);
+    let second = check(directory, options, seams, votes, table_memory_bytes);
     let Some(found) = damage(&second) else {
         return second;
     };
@@ -182,12 +202,20 @@ pub(super) fn check(
     options: &DatabaseOptions,
     seams: &Seams,
     votes: Votes,
+    table_memory_bytes: usize,
 ) -> Result<Checked, OpenError> {
     let vfs = &*seams.vfs;
     let identity = load_identity(vfs, directory)?;
     let hard_state = HardState::load(vfs, directory, identity.database)?;
     let damage = Arc::<DamageWatch>::default();
-    let setup = catalog_setup(directory, options, seams, identity.database, &damage);
+    let setup = catalog_setup(
+        directory,
+        options,
+        seams,
+        identity.database,
+        &damage,
+        table_memory_bytes,
+    );
     let catalog = CatalogRecovery::read(setup)?;
     // The log supplies the writes that are not in tables yet.
     let mut replayed = Replayed {
@@ -272,14 +300,16 @@ pub(super) fn catalog_setup(
     seams: &Seams,
     database: DatabaseId,
     damage: &Arc<DamageWatch>,
+    table_memory_bytes: usize,
 ) -> CatalogSetup {
     let files = OpenFiles::new(Arc::clone(&seams.vfs), options.open_tables_max);
+    let cache = BlockCache::with_files(options.block_cache_bytes, files);
     CatalogSetup {
         vfs: Arc::clone(&seams.vfs),
         directory: directory.to_owned(),
         database,
         origin: DatabaseId::random(&*seams.rng),
-        cache: Arc::new(BlockCache::with_files(options.block_cache_bytes, files)),
+        cache: Arc::new(cache.with_table_memory(table_memory_bytes)),
         manifest_bytes_min: options.manifest_bytes,
         damage: Arc::clone(damage),
         clock: Arc::clone(&seams.clock),

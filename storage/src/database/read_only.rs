@@ -25,6 +25,7 @@ use crate::disk::vfs::{ReadOnlyFs, absolute};
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::read_view::outdated::ViewOrigin;
 use crate::keyspace::replay::ReplayedKeyspace;
+use crate::tables::sstable::TableMemory;
 
 /// The contents of a directory at the time of the open or of the last [`refresh`](Self::refresh).
 /// Nothing is written, not even a lock file, so read-only media work. Unflushed writes are replayed
@@ -120,8 +121,13 @@ impl ReadOnlyDatabase {
         require_database(&*seams.vfs, directory)?;
         refuse_locked(&*seams.vfs, directory)?;
         Quarantine::refuse(&*seams.vfs, directory)?;
-        let (Recovered { keyspaces, .. }, catalog) =
-            check(directory, options, &seams, Votes::OfLog)?;
+        let (Recovered { keyspaces, .. }, catalog) = check(
+            directory,
+            options,
+            &seams,
+            Votes::OfLog,
+            TableMemory::UNLIMITED,
+        )?;
         let now = seams.clock.wall();
         let flushed = catalog.keyspaces();
         let mut views: BTreeMap<_, _> = flushed

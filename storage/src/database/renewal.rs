@@ -20,6 +20,7 @@ use crate::disk::identity::{DatabaseId, Identity};
 use crate::disk::vfs::{VfsLock, absolute};
 use crate::log::hard_state::{Boot, HardState};
 use crate::tables::manifest::{CURRENT_NAME, CURRENT_TEMPORARY_NAME};
+use crate::tables::sstable::TableMemory;
 
 /// A quarantined directory that is locked and about to be wiped.
 pub struct Renewal {
@@ -43,7 +44,13 @@ impl Renewal {
         lost: DatabaseId,
         boot: Boot,
     ) -> Result<Database, OpenError> {
-        let database = open_or_create_as(directory, options, seams, Some(lost))?;
+        let database = open_or_create_as(
+            directory,
+            options,
+            seams,
+            Some(lost),
+            TableMemory::UNLIMITED,
+        )?;
         let counted = database.shared.hard_state.raise_boot_to(boot);
         let counted = counted.map_err(io::Error::other);
         counted.map_err(OpenError::io("count a start in", directory))?;
@@ -124,7 +131,14 @@ impl Renewal {
             .map_err(OpenError::io("sync", &directory))?;
         let options = DatabaseOptions::default();
         let votes = Votes::OfHardState;
-        let database = open_locked(&directory, options, seams.clone(), lock, votes)?;
+        let database = open_locked(
+            &directory,
+            options,
+            seams.clone(),
+            lock,
+            votes,
+            TableMemory::UNLIMITED,
+        )?;
         let stored = store_votes(&database).map_err(io::Error::other);
         stored.map_err(OpenError::io("write the votes in", &directory))?;
         Quarantine::lift(&*seams.vfs, &directory)

@@ -28,6 +28,7 @@ mod orders;
 mod renewal;
 pub(crate) mod shorthand;
 pub(crate) mod stage;
+mod table_memory;
 mod threads;
 mod witness;
 

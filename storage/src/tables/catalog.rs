@@ -143,9 +143,13 @@ impl Catalog {
 
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> SstableOptions {
         let format = *lock(&self.format);
+        let mut options = version.options().table(level, format);
+        if self.cache().table_memory().is_scarce() {
+            options = options.with_small_root();
+        }
         SstableOptions {
             head_bytes: *lock(&self.head_bytes),
-            ..version.options().table(level, format)
+            ..options
         }
     }
 

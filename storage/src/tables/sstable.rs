@@ -29,6 +29,7 @@ mod large_entry;
 mod properties;
 mod reader;
 pub(crate) mod synthetic;
+mod table_memory;
 mod writer;
 
 #[cfg(test)]
@@ -50,6 +51,7 @@ pub(crate) use format::{Compression, FOOTER_BYTES as TABLE_BYTES_MIN};
 pub(crate) use properties::{Birth, Properties};
 pub(crate) use reader::open_files::OpenFiles;
 pub(crate) use reader::{CachedLookup, SstableFile, SstableReader};
+pub(crate) use table_memory::TableMemory;
 pub(crate) use writer::{SstableOptions, SstableSummary, SstableWriter};
 
 /// One version of a key, as a table holds it.

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //! ceiling = process + storage + free
-//! free    = 45% clients (replies, input, subscribers, tracking) + 30% long reads + 25% unassigned
+//! free    = 45% clients (replies, input, subscribers, tracking) + 30% long reads + 25% rest
 //! ```
 //!
 //! Above 1 GiB, the clients leave two thirds of their further memory to caches and memtables.
 //!
-//! The unassigned part is for what no limit of a node may decide, which is apply, and for what the
-//! allocator has not returned yet.
+//! The filters and indexes of tables have a part of the rest. What remains is unassigned: it is for
+//! apply, which no limit of a node may decide, and for what the allocator has not returned yet.
 
 use kelp_redis::{REPLY_BYTES_MAX, WORK_MAX};
 use kelp_storage::DatabaseOptions;
@@ -47,6 +47,9 @@ const MEMTABLE_BYTES_MAX: usize = 64 * MIB;
 /// The sizes shrink no further below this ceiling, or a node would do little but flush.
 const STORAGE_SMALLEST_AT: usize = 256 * MIB;
 
+/// Filters and indexes have this fraction of the ceiling, and twice as much of its part above 1 GiB.
+const TABLES_DIVISOR: usize = 32;
+
 /// However low the ceiling is, the largest value can be written and read.
 const FREE_BYTES_MIN: usize = 128 * MIB;
 
@@ -75,6 +78,8 @@ pub(crate) struct MemoryPlan {
     pub(crate) long_reads: usize,
     /// What caches and memtables have beyond their configured sizes.
     pub(crate) storage_growth: usize,
+    /// The filters and indexes of tables.
+    pub(crate) tables: usize,
 }
 
 impl Default for MemoryPlan {
@@ -89,6 +94,7 @@ impl Default for MemoryPlan {
             tracking: TRACKING_BYTES_MAX,
             long_reads: usize::MAX,
             storage_growth: 0,
+            tables: usize::MAX,
         }
     }
 }
@@ -117,6 +123,7 @@ impl MemoryPlan {
             tracking,
             long_reads: free / 100 * 30,
             storage_growth,
+            tables: ceiling.max(STORAGE_SMALLEST_AT) / TABLES_DIVISOR + further / TABLES_DIVISOR,
         }
     }
 
@@ -212,7 +219,14 @@ mod tests {
             let sum = PROCESS_BYTES + storage + clients + plan.long_reads;
             assert!(plan.is_sufficient());
             assert!(sum <= plan.ceiling.unwrap() / 8 * 7, "{plan:?}");
+            assert!(plan.tables <= (plan.ceiling.unwrap() - sum) / 4, "{plan:?}");
         }
+    }
+
+    #[test]
+    fn filters_and_indexes_have_a_share_that_follows_the_ceiling() {
+        let shares = [1, 512, 1_024, 2_048, 8_192].map(|mebibytes| plan(mebibytes).tables / MIB);
+        assert_eq!(shares, [8, 16, 32, 96, 480]);
     }
 
     #[test]

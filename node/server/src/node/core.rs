@@ -100,7 +100,7 @@ impl Core {
         let peer_tls = PeerTls::new(&options.material, options.cluster, options.node)?;
         // Before the database, which may need the reserved space to open.
         let reserve = disk::reserve(options, seams);
-        let database = open_database(options, seams, &reserve)?;
+        let database = open_database(options, seams, &reserve, memory.plan.tables)?;
         // Persisted after the rollback check. Nothing numbered with it is sent before that.
         let boot = database.boot().next();
         // Bound before the replica starts, so that a taken address fails the start early. Clients
@@ -395,6 +395,7 @@ fn open_database(
     options: &NodeOptions,
     seams: &Seams,
     reserve: &Reserve,
+    table_memory_bytes: usize,
 ) -> Result<Database, StartError> {
     // A vote needs disk space, and without a leader no data can be deleted.
     if reserve
@@ -405,7 +406,12 @@ fn open_database(
         tracing::warn!(%error, "cannot release the disk reserve");
     }
     let database = readable_by_all(&options.database);
-    Ok(Database::open(&options.directory, database, seams.clone())?)
+    Ok(Database::open_with_table_memory(
+        &options.directory,
+        database,
+        seams.clone(),
+        table_memory_bytes,
+    )?)
 }
 
 fn serve_peers(

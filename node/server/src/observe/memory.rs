@@ -50,6 +50,7 @@ impl MemoryMetrics {
         used.add(&["caches"], number(storage.block_cache_bytes));
         used.add(&["memtables"], count(storage.memtable_bytes));
         for (name, bytes, share) in [
+            ("tables", storage.table_memory_bytes, plan.tables),
             ("replies", held_bytes, plan.replies),
             ("input", gauge(&self.input), plan.input),
             ("subscribers", gauge(&self.subscribers), plan.subscribers),

@@ -64,9 +64,9 @@ families! {
     MEMORY_LIMIT = Gauge "kelp_memory_limit_bytes" []
         "The memory ceiling of the process: the option memory.";
     MEMORY_USED = Gauge "kelp_memory_used_bytes" ["use"]
-        "Memory by use: caches, memtables, replies, input, subscribers and tracking.";
+        "Memory by use: caches, memtables, tables, replies, input, subscribers and tracking.";
     MEMORY_SHARE = Gauge "kelp_memory_share_bytes" ["use"]
-        "The share of the ceiling for each use by clients.";
+        "The share of the ceiling for each use by clients, and for the filters and indexes of tables.";
     MEMORY_SHORTAGES = Counter "kelp_memory_shortages_total" ["action"]
         "Requests that were refused and connections that were closed for lack of memory.";
 

@@ -310,8 +310,9 @@ fn series_are_bounded_however_many_peers_there_are() {
     // Each of two ports has its kinds and their histograms.
     let of_kinds = 2 * (RequestKind::ALL.len() + RequestKind::TIMED.len() * (BUCKETS + 2));
     let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
-    // Two series for the only database, three totals, hits and misses, and two directions.
-    let of_data = 2 + 3 + 2 + 2;
+    // Two series for the only database, three totals, hits and misses, two directions, and the use
+    // and the share of the memory of tables.
+    let of_data = 2 + 3 + 2 + 2 + 2;
     // Shards have two series each for nodes, slots and the relay.
     let (of_backups, of_shards) = (4, 2 + 2 + 2);
     assert!(

@@ -29,6 +29,7 @@ use crate::log::hard_state::HardState;
 use crate::log::wal::tail::{Search, WalTail};
 use crate::tables::catalog::{CatalogTail, Continuity};
 use crate::tables::manifest::ManifestPosition;
+use crate::tables::sstable::TableMemory;
 
 /// The rounds of one refresh. The writer syncs between two edits, so a few are usually enough.
 pub(super) const ROUNDS_MAX: usize = 64;
@@ -183,6 +184,7 @@ impl DatabaseTail {
             &self.seams,
             database,
             &Arc::default(),
+            TableMemory::UNLIMITED,
         );
         Ok(Progress {
             database,

@@ -18,6 +18,7 @@ use super::block::Block;
 use super::counters::ReadCounters;
 use super::properties::Birth;
 use super::reader::open_files::OpenFiles;
+use super::table_memory::TableMemory;
 use crate::base::codec::long;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, lock};
@@ -71,6 +72,7 @@ pub(crate) struct BlockCache {
     demand_left: AtomicU64,
     /// None when each table keeps its file open.
     files: Option<OpenFiles>,
+    table_memory: TableMemory,
 }
 
 type Blocks = Cache<BlockKey, Item, BlockWeighter, BuildHasherDefault<BlockHasher>>;
@@ -137,6 +139,7 @@ impl BlockCache {
             demand_left: AtomicU64::new(0),
             counters: ReadCounters::default(),
             files: None,
+            table_memory: TableMemory::new(TableMemory::UNLIMITED),
         }
     }
 
@@ -146,6 +149,18 @@ impl BlockCache {
             files: Some(files),
             ..Self::new(bytes)
         }
+    }
+
+    /// Limits the filters and indexes of its tables, which are not part of its own size.
+    pub(crate) fn with_table_memory(self, bytes_max: usize) -> Self {
+        Self {
+            table_memory: TableMemory::new(bytes_max),
+            ..self
+        }
+    }
+
+    pub(crate) fn table_memory(&self) -> &TableMemory {
+        &self.table_memory
     }
 
     pub(crate) fn rows(&self) -> &Arc<RowCache> {

@@ -1,6 +1,7 @@
 //! Opens a table and reads its blocks.
 
 mod file;
+mod kept_filter;
 mod lookup;
 pub(super) mod open_files;
 mod page_cache;
@@ -28,6 +29,7 @@ use crate::disk::salt::Salt;
 use crate::disk::vfs::{Vfs, VfsFile};
 use crate::entries::internal_key::Trailer;
 use file::{open_file, read, read_block, read_footer};
+use kept_filter::{RefusedFilter, read_filter};
 
 /// The expected name, size and identity of a table file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +52,7 @@ pub(crate) enum CachedLookup {
     NeedsDisk,
 }
 
-/// An open table. It keeps index and filter in memory.
+/// An open table. It keeps the root of its index in memory, and its filter if that fits.
 pub(crate) struct SstableReader {
     /// `None` if the file is in the shared cache of open files.
     file: Option<Arc<dyn VfsFile>>,
@@ -63,7 +65,8 @@ pub(crate) struct SstableReader {
     /// All index entries must point below it.
     index_offset: u64,
     two_level_index: bool,
-    filter: Option<Filter>,
+    filter: OnceLock<Filter>,
+    refused_filter: Option<RefusedFilter>,
     properties: Properties,
     cache: Arc<BlockCache>,
     /// Receives damage reports once the table is part of the database.
@@ -77,6 +80,7 @@ impl Drop for SstableReader {
             files.remove(self.id);
         }
         self.cache.remove_large(self.id);
+        self.cache.table_memory().release(self.pinned_bytes());
     }
 }
 
@@ -116,10 +120,7 @@ impl SstableReader {
         }
         let filter = footer
             .filter
-            .map(|handle| {
-                let fault = "the filter cannot be read";
-                Filter::decode(block(handle)?.into()).ok_or_else(|| corrupt(handle)(fault))
-            })
+            .map(|handle| read_filter(&*file, &path, handle, footer.salt))
             .transpose()?;
         let index = Block::decode(block(footer.index)?.into())
             .map_err(|fault| corrupt(footer.index)(fault.0))?;
@@ -133,7 +134,7 @@ impl SstableReader {
             }
             None => Some(file),
         };
-        Ok(Self {
+        let mut reader = Self {
             bytes: table.bytes,
             id,
             salt: footer.salt,
@@ -141,13 +142,19 @@ impl SstableReader {
             restart_prefixes,
             index_offset: footer.index.offset,
             two_level_index: footer.two_level_index,
-            filter,
+            filter: OnceLock::new(),
+            refused_filter: None,
             properties,
             cache,
             file,
             path,
             watch: OnceLock::new(),
-        })
+        };
+        reader.cache.table_memory().add(reader.pinned_bytes());
+        if let Some((filter, handle)) = filter.zip(footer.filter) {
+            reader.offer_filter(filter, handle);
+        }
+        Ok(reader)
     }
 
     /// Opens table `number` without checking its length and birth against a manifest.
@@ -224,7 +231,7 @@ impl SstableReader {
 
     /// The memory that index, filter and deleted ranges take for as long as the table is open.
     pub(crate) fn pinned_bytes(&self) -> usize {
-        let filter = self.filter.as_ref().map_or(0, Filter::bytes);
+        let filter = self.filter.get().map_or(0, Filter::bytes);
         self.index.bytes()
             + self.restart_prefixes.bytes()
             + filter

@@ -92,6 +92,15 @@ impl Default for SstableOptions {
 }
 
 impl SstableOptions {
+    /// Partitions every index that is longer than one partition.
+    pub(crate) fn with_small_root(self) -> Self {
+        Self {
+            index_bytes_max: INDEX_PARTITION_BYTES,
+            keeps_short_index: false,
+            ..self
+        }
+    }
+
     fn index_limits(self, key_count: usize) -> IndexLimits {
         let short = if self.keeps_short_index {
             (key_count * SHORT_INDEX_BYTES_PER_KEY).min(SHORT_INDEX_BYTES_MAX)

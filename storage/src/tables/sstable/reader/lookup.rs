@@ -6,7 +6,7 @@ use super::{CachedLookup, SstableReader};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::block::{Block, BlockFault, EntryMatch};
-use crate::tables::sstable::filter::{self, Filter};
+use crate::tables::sstable::filter;
 use crate::tables::sstable::format::Handle;
 use crate::tables::sstable::{KeyVersion, SstableError, large_entry};
 
@@ -45,7 +45,7 @@ impl SstableReader {
     /// Loads the parts of all filters that a lookup in `tables` needs, so that it waits only once.
     pub(crate) fn prefetch_filters<'a>(tables: impl Iterator<Item = &'a Self>, user_key: &[u8]) {
         let hash = filter::hash(user_key);
-        for filter in tables.filter_map(|table| table.filter.as_ref()) {
+        for filter in tables.filter_map(|table| table.filter.get()) {
             filter.prefetch(hash);
         }
     }
@@ -93,8 +93,11 @@ impl SstableReader {
             return Ok(CachedLookup::Absent);
         }
         let hash = filter::hash(user_key);
-        let filtered = |filter: &Filter| !filter.may_contain(hash);
-        if self.filter.as_ref().is_some_and(filtered) {
+        let filter = self.filter.get();
+        if filter.is_none() && reads != Reads::OnlyMemory {
+            self.retry_filter()?;
+        }
+        if filter.is_some_and(|filter| !filter.may_contain(hash)) {
             self.cache.counters().filtered();
             return Ok(CachedLookup::Absent);
         }
@@ -139,7 +142,7 @@ impl SstableReader {
         let entry = block
             .find_key(user_key, hash, trailer)
             .map_err(|fault| self.corrupt(handle.offset, fault))?;
-        if entry.is_none() && self.filter.is_some() {
+        if entry.is_none() && filter.is_some() {
             self.cache.counters().false_positive();
         }
         let found = entry.map(|entry| KeyVersion {

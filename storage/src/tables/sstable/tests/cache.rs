@@ -229,3 +229,40 @@ fn many_lookups_count_for_the_rows_of_later_flushes_but_not_for_their_blocks() {
     let for_rows = demands.iter().filter(|demand| demand.for_rows).count();
     assert_eq!(for_rows, 10, "about as many flushes as fill the cache");
 }
+
+#[test]
+fn a_filter_is_kept_from_when_it_fits_and_upper_levels_come_first() {
+    let key = |number: u32| number.to_be_bytes().to_vec();
+    let versions: Vec<Version> = (0..4_000)
+        .map(|at| (key(2 * at), 1, Some(vec![])))
+        .collect();
+    let (disk, now) = (disk(), SequenceNumber::MAX);
+    let cache = Arc::new(BlockCache::new(0).with_table_memory(13_000));
+    let tables = [
+        (1, FilterKind::Fuse),
+        (2, FilterKind::Fuse),
+        (3, FilterKind::Bloom(10)),
+    ];
+    let [first, refused, upper] = tables.map(|(number, filter)| {
+        let options = SstableOptions {
+            filter,
+            ..SstableOptions::default()
+        };
+        let summary = write(&disk, number, options, &versions).unwrap();
+        SstableReader::open(&disk, directory(), (&summary).into(), cache.clone()).unwrap()
+    });
+    let has_filter = |table: &SstableReader| {
+        assert!(table.get(&key(2), now).unwrap().is_some());
+        assert!(table.get(&key(3), now).unwrap().is_none());
+        table.get_cached(&key(3), now) == CachedLookup::Absent
+    };
+    assert_eq!(
+        [&first, &refused, &upper].map(has_filter),
+        [true, false, true]
+    );
+    drop((first, upper));
+    assert!(has_filter(&refused));
+    assert_eq!(cache.table_memory().bytes(), refused.pinned_bytes());
+    drop(refused);
+    assert_eq!(cache.table_memory().bytes(), 0);
+}
