@@ -21,6 +21,8 @@ use points::{Point, Points};
 const UNCACHED_STEPS_MAX: u64 = 1_024;
 /// Passing a deleted span starts a scan of the store, which costs as much as this many deletes.
 const SPAN_STEPS: u64 = 32;
+/// A longer undo list is freed before the writes are stored, when a request needs the most memory.
+const KEPT_UNDO_COUNT_MAX: usize = 4_096;
 
 /// One write to the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,6 +81,9 @@ impl Overlay {
 
     /// Takes the writes, in an order in which they can be stored.
     pub fn drain(&mut self) -> impl Iterator<Item = Write> + use<> {
+        if self.undo_points.capacity() > KEPT_UNDO_COUNT_MAX {
+            self.undo_points = Vec::new();
+        }
         let spans = std::mem::take(&mut self.spans).into_iter();
         let points = std::mem::take(&mut self.points)
             .into_sorted()

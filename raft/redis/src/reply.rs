@@ -130,6 +130,15 @@ impl Reply {
         }
     }
 
+    /// The capacity for its encoding. A buffer that has to grow holds a large reply twice.
+    #[doc(hidden)]
+    #[inline]
+    pub fn buffer_bytes(&self) -> usize {
+        // `bytes` allows three digits for a length, and the encoder reserves more than it writes.
+        let bytes = self.bytes();
+        bytes + bytes / 512 + 16
+    }
+
     /// Copies its strings, so that they do not keep the larger buffers that they are cut from.
     pub(crate) fn detach(&mut self) {
         match self {
@@ -143,7 +152,7 @@ impl Reply {
 
     /// The encoding.
     pub fn encode(&self, version: RespVersion) -> BytesMut {
-        let mut out = BytesMut::with_capacity(self.bytes() + 16);
+        let mut out = BytesMut::with_capacity(self.buffer_bytes());
         self.encode_into(version, &mut out);
         out
     }

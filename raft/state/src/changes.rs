@@ -276,7 +276,7 @@ impl Changes {
 
     /// Publishes the changes of the next entry, whose last revision is `through`.
     #[doc(hidden)]
-    pub fn push(&self, changes: Vec<TypedChange>, through: Revision) {
+    pub fn push(&self, mut changes: Vec<TypedChange>, through: Revision) {
         let mut state = self.lock();
         let before = std::mem::replace(&mut state.through, through);
         if !state.waiting.is_empty() {
@@ -284,6 +284,7 @@ impl Changes {
                 state.wake(change, before);
             }
         }
+        state.drop_excess(&mut changes);
         let bytes: usize = changes.iter().map(|(change, _)| bytes_of(change)).sum();
         state.bytes += bytes;
         let large = if bytes > VALUE_BYTES_MAX {
@@ -313,11 +314,7 @@ impl Changes {
     #[doc(hidden)]
     pub fn restart(&self, through: Revision) {
         let mut state = self.lock();
-        state.kept.clear();
-        state.bytes = 0;
-        state.large.clear();
-        state.stripped.clear();
-        state.trimmed = through;
+        state.clear(through);
         state.through = through;
         state.waiting.clear();
     }
@@ -370,6 +367,24 @@ impl State {
         {
             // A waiter that has ended needs no news.
             let _ = waker.send(before);
+        }
+    }
+
+    fn clear(&mut self, trimmed: Revision) {
+        self.kept.clear();
+        self.bytes = 0;
+        self.large.clear();
+        self.stripped.clear();
+        self.trimmed = trimmed;
+    }
+
+    /// Drops what `trim` would drop for the number of `new` alone. The ring buffer never shrinks, so
+    /// it must not grow for them.
+    fn drop_excess(&mut self, new: &mut Vec<TypedChange>) {
+        let count_max = self.bytes_max / CHANGE_OVERHEAD_BYTES;
+        if let Some((last, _)) = new.iter().nth_back(count_max) {
+            self.clear(last.revision);
+            new.retain(|(change, _)| change.revision > self.trimmed);
         }
     }
 

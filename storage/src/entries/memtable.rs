@@ -37,7 +37,7 @@ use crate::entries::sequence_number::SequenceNumber;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 pub(crate) use arena::COPIED_BYTES_MAX;
-use arena::NewVersion;
+use arena::{LARGE_BATCH_BYTES, NewVersion};
 pub(crate) use cursor::MemtableCursor;
 pub(crate) use merge::MemtableMerge;
 pub(crate) use order::GroupOf;
@@ -187,7 +187,8 @@ impl Memtable {
     /// writer.
     #[inline]
     pub(crate) fn insert(&self, first: SequenceNumber, operations: &impl Operations) {
-        let mut writer = self.versions.writer(operations.is_copied());
+        let is_large = operations.count() > 1 && operations.content_bytes() > LARGE_BATCH_BYTES;
+        let mut writer = self.versions.writer(operations.is_copied(), is_large);
         let mut rest = operations.lend();
         let (count, mut bytes) = (operations.count(), 0);
         let mut hashes = [None; PREFETCH_COUNT];

@@ -238,3 +238,17 @@ fn a_waiter_knows_that_dropped_changes_were_of_other_keys() {
     changes.restart(Revision::new(200));
     assert_eq!(replaced.unchanged_through().get(), 101);
 }
+
+#[test]
+fn a_revision_with_too_many_changes_does_not_enlarge_the_buffer() {
+    let changes = Changes::new(10 * CHANGE_OVERHEAD_BYTES);
+    push(&changes, [change(1, b"a")], 1);
+    let many = std::iter::repeat_n(change(2, b"b"), 1_000);
+    push(&changes, many.chain([change(3, b"c")]), 3);
+    assert!(changes.lock().kept.capacity() <= 10);
+    assert_eq!(read(&changes, &prefix(b""), 1, usize::MAX), Err(2));
+    assert_eq!(
+        read(&changes, &prefix(b""), 2, usize::MAX),
+        Ok((vec![3], 3))
+    );
+}

@@ -27,6 +27,12 @@ pub(crate) const COPIED_BYTES_MAX: usize = 1_152;
 /// A longer value is not copied if its buffer has another owner, which keeps it alive anyway.
 const COPIED_SHARED_BYTES_MAX: usize = 256;
 
+/// A batch of more bytes is large: a copy of its values would double the peak memory of the write.
+pub(super) const LARGE_BATCH_BYTES: usize = 32 << 20;
+
+/// A longer value of a large batch is not copied. Keeping its buffer takes about 64 bytes.
+const COPIED_OF_LARGE_BATCH_BYTES_MAX: usize = 128;
+
 /// After so many chunks, 4 MiB, the unused part of a huge page adds little.
 const HUGE_PAGES_FROM: usize = 256;
 
@@ -61,6 +67,8 @@ pub(super) struct ArenaEnd {
     /// Whether the write is by a caller that has its values copied. New memory is then the largest
     /// cost of a write, and a copy for each read is the price of huge pages.
     pub(super) wants_huge_pages: bool,
+    /// Whether the write is over [`LARGE_BATCH_BYTES`].
+    pub(super) is_large_batch: bool,
 }
 
 /// What relates a version to the others of its key.
@@ -103,8 +111,8 @@ impl Arena {
     #[inline(always)]
     pub(super) fn push(&self, end: &mut ArenaEnd, new: NewVersion<'_>, links: Links) -> u32 {
         let (mut key_number, mut value_number) = ([0; 4], [0; 4]);
-        let (key, key_length) = self.stored(new.key, None, &mut key_number);
-        let (value, value_length) = self.stored(new.value, new.buffer, &mut value_number);
+        let (key, key_length) = self.stored(end, new.key, None, &mut key_number);
+        let (value, value_length) = self.stored(end, new.value, new.buffer, &mut value_number);
         let lengths = short(key_length | value_length << LENGTH_BITS);
         let fill = |out: &mut [u8]| {
             let (header, body) = out.split_at_mut(HEADER_BYTES);
@@ -147,12 +155,16 @@ impl Arena {
     #[inline]
     fn stored<'a>(
         &self,
+        end: &ArenaEnd,
         bytes: &'a [u8],
         buffer: Option<&Bytes>,
         number: &'a mut [u8; 4],
     ) -> (&'a [u8], usize) {
-        if bytes.len() <= COPIED_SHARED_BYTES_MAX
-            || bytes.len() <= COPIED_BYTES_MAX && buffer.is_none_or(Bytes::is_unique)
+        let is_copied = |buffer: &Bytes| {
+            !end.is_large_batch && (bytes.len() <= COPIED_SHARED_BYTES_MAX || buffer.is_unique())
+        };
+        if bytes.len() <= COPIED_OF_LARGE_BATCH_BYTES_MAX
+            || bytes.len() <= COPIED_BYTES_MAX && buffer.is_none_or(is_copied)
         {
             return (bytes, bytes.len());
         }

@@ -43,7 +43,7 @@ impl Memtable {
         }
         let (ranges, mut bytes) = self.ranges.newest_only();
         new.ranges = ranges;
-        let mut writer = new.versions.writer(false);
+        let mut writer = new.versions.writer(false, false);
         for position in self.versions.newest_positions() {
             let version = self.versions.at(position).to_new();
             let written = version.trailer.sequence();

@@ -127,9 +127,10 @@ impl Versions {
 
     /// See [`ArenaEnd`] for `wants_huge_pages`.
     #[inline]
-    pub(super) fn writer(&self, wants_huge_pages: bool) -> VersionWriter<'_> {
+    pub(super) fn writer(&self, wants_huge_pages: bool, is_large_batch: bool) -> VersionWriter<'_> {
         let mut end = lock(&self.end);
         end.arena.wants_huge_pages = wants_huge_pages;
+        end.arena.is_large_batch = is_large_batch;
         VersionWriter {
             versions: self,
             end,

@@ -38,12 +38,10 @@ impl Buffers {
     }
 
     pub(super) fn encode(&mut self, reply: &Reply, version: RespVersion) -> Bytes {
-        /// `Reply::bytes` is an estimate, and the encoder reserves a little more than it writes.
-        const SPARE_BYTES: usize = 16;
         match reply {
             Reply::Integer(0) => Bytes::from_static(b":0\r\n"),
             Reply::Integer(1) => Bytes::from_static(b":1\r\n"),
-            _ => build(&mut self.replies, reply.bytes() + SPARE_BYTES, |out| {
+            _ => build(&mut self.replies, reply.buffer_bytes(), |out| {
                 reply.encode_into(version, out);
             }),
         }
@@ -62,4 +60,18 @@ fn build(shared: &mut BytesMut, bytes: usize, write: impl FnOnce(&mut BytesMut))
     }
     write(shared);
     shared.split().freeze()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_buffer_of_a_long_reply_does_not_grow() {
+        for bytes in [999, 1_000, 10_000, 100_000] {
+            let reply = Reply::bulks(vec![Bytes::from(vec![7; bytes]); 50]);
+            let encoded = BytesMut::from(Buffers::default().encode(&reply, RespVersion::V2));
+            assert!(encoded.capacity() < encoded.len() / 100 * 101, "{bytes}");
+        }
+    }
 }
