@@ -6,6 +6,7 @@ mod field;
 mod sparse;
 #[cfg(test)]
 mod tests;
+mod words;
 
 use std::ops::Range;
 
@@ -49,10 +50,9 @@ fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
     for part in bit_parts(context, &text, bits) {
         let (_, bytes, within) = part?;
-        let counts = words(&bytes, within, true).map(|(_, word)| i64::from(word.count_ones()));
-        count += counts.sum::<i64>();
+        count += words::count(&bytes, &within);
     }
-    Ok(Reply::Integer(count))
+    Ok(Reply::count(count))
 }
 
 fn bitpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -91,8 +91,8 @@ fn first_bit(
             break;
         }
         next = start + within.end;
-        if let Some((offset, word)) = words(&bytes, within, wanted).find(|(_, word)| *word != 0) {
-            return Ok(Some(start + offset + word.leading_zeros() as usize));
+        if let Some(offset) = words::find(&bytes, &within, wanted) {
+            return Ok(Some(start + offset));
         }
     }
     Ok((!wanted && next < bits.end).then_some(next))
@@ -172,24 +172,28 @@ fn with_others(
     let first = string_at(context, &keys[0])?;
     let mut result = combine(context, &keys[1..], 0, |one, other| one | other)?;
     result.resize(result.len().max(first.len()), 0);
-    for (index, any) in result.iter_mut().enumerate() {
-        *any = operation(first.get(index).copied().unwrap_or(0), *any);
+    for (any, byte) in result.iter_mut().zip(&first) {
+        *any = operation(*byte, *any);
+    }
+    for any in &mut result[first.len()..] {
+        *any = operation(0, *any);
     }
     Ok(result)
 }
 
 /// The bits that are 1 in exactly one of the strings.
 fn in_exactly_one(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<u8>> {
-    let mut seen: Vec<(u8, u8)> = Vec::new();
+    let (mut once, mut seen) = (Vec::new(), Vec::new());
     for key in keys {
         let source = string_at(context, key)?;
-        seen.resize(seen.len().max(source.len()), (0, 0));
-        for ((any, several), byte) in seen.iter_mut().zip(&source) {
-            *several |= *any & byte;
+        once.resize(once.len().max(source.len()), 0_u8);
+        seen.resize(once.len(), 0_u8);
+        for ((single, any), byte) in once.iter_mut().zip(&mut seen).zip(&source) {
+            *single = (*single & !byte) | (byte & !*any);
             *any |= byte;
         }
     }
-    Ok(seen.iter().map(|(any, several)| any & !several).collect())
+    Ok(once)
 }
 
 /// An absent key is an empty string.
@@ -248,17 +252,6 @@ fn bit_range(bytes: usize, start: i64, stop: i64, unit_bits: usize) -> Range<usi
     } else {
         0..0
     }
-}
-
-/// The offset of each 64 bits, and a word that has a 1 for each `wanted` bit within `bits`.
-fn words(text: &[u8], bits: Range<usize>, wanted: bool) -> impl Iterator<Item = (usize, u64)> {
-    (bits.start / 64..bits.end.div_ceil(64)).map(move |number| {
-        let (offset, word) = (number * 64, u64::from_be_bytes(padded(text, number * 8)));
-        let from_start = u64::MAX >> bits.start.saturating_sub(offset);
-        let up_to_end = u64::MAX << (offset + 64).saturating_sub(bits.end);
-        let matching = if wanted { word } else { !word };
-        (offset, from_start & up_to_end & matching)
-    })
 }
 
 /// The bytes from `start` on, with zeros after the end of the string.

@@ -101,3 +101,25 @@ fn only_changes_are_written_and_they_keep_the_deadline() {
     server.pass_millis(11);
     server.check("bitcount k", ":0");
 }
+
+#[test]
+fn counts_and_positions_in_long_strings_equal_those_of_single_bits() {
+    let mut random = Random::new(2);
+    for (byte, flip_count) in [(0, 3), (0xFF, 3), (0, 50_000)] {
+        let mut text = vec![byte; 9_001];
+        for _ in 0..flip_count {
+            text[random.below(9_001)] ^= 1_u8 << random.below(8);
+        }
+        let is_one = |at: &usize| text[at / 8] & (0x80 >> (at % 8)) != 0;
+        for length in (1..20).chain([4_096, 32_767, 32_768, 40_003, 70_000, 72_008]) {
+            let start = random.below(text.len() * 8 - length + 1);
+            let bits = start..start + length;
+            let count = bits.clone().filter(is_one).count() as u64;
+            assert_eq!(super::words::count(&text, &bits), count, "{bits:?}");
+            for wanted in [false, true] {
+                let first = bits.clone().find(|at| is_one(at) == wanted);
+                assert_eq!(super::words::find(&text, &bits, wanted), first, "{bits:?}");
+            }
+        }
+    }
+}
