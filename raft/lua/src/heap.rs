@@ -3,6 +3,7 @@
 
 mod collector;
 mod meter;
+mod restore;
 mod table;
 
 use std::cell::Cell;
@@ -22,7 +23,7 @@ const HEADER_BYTES: usize = 48;
 /// The slots that an arena keeps allocated between runs. Ordinary scripts need fewer.
 pub(crate) const SPARE_SLOTS_MAX: usize = 2048;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Heap {
     pub(crate) strings: Arena<HashedText>,
     pub(crate) tables: Arena<Table>,
@@ -32,6 +33,8 @@ pub(crate) struct Heap {
     /// The constants of loaded chunks and what the host keeps. They live until the run ends.
     pub(crate) roots: Vec<Value>,
     pub(crate) meter: Meter,
+    /// Whether the collector has run since this heap was copied. It does not note its changes.
+    has_collected: bool,
 }
 
 impl Heap {
@@ -76,19 +79,23 @@ impl Heap {
     }
 }
 
-pub(crate) trait Object: Default {
+pub(crate) trait Object: Clone + Default {
     /// The steps for creating and freeing one.
     const STEPS: usize;
 
     fn bytes(&self) -> usize;
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Arena<T> {
     slots: Vec<T>,
     free: Vec<usize>,
     /// The number of leading slots that belong to the libraries.
     permanent: usize,
+    /// In a copy of a saved heap, which slots still equal the saved ones. Otherwise it is empty.
+    is_unchanged: Vec<bool>,
+    /// The other slots of the saved heap.
+    changed: Vec<usize>,
 }
 
 impl<T: Object> Arena<T> {
@@ -97,7 +104,7 @@ impl<T: Object> Arena<T> {
         meter.count(T::STEPS);
         meter.allocate(object.bytes())?;
         if let Some(index) = self.free.pop() {
-            self.slots[index] = object;
+            self[Id(index)] = object;
             return Ok(Id(index));
         }
         self.slots.push(object);
@@ -121,6 +128,9 @@ impl<T> Index<Id> for Arena<T> {
 
 impl<T> IndexMut<Id> for Arena<T> {
     fn index_mut(&mut self, id: Id) -> &mut T {
+        if self.is_unchanged.get(id.0) == Some(&true) {
+            self.note_change(id);
+        }
         &mut self.slots[id.0]
     }
 }
@@ -152,14 +162,14 @@ fn hash_bytes(bytes: &[u8]) -> u32 {
     xxhash_rust::xxh3::xxh3_64(bytes) as u32
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Function {
     pub(crate) body: Body,
     /// The cells of a Lua function, or the state of a native one.
     pub(crate) upvalues: Box<[Value]>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) enum Body {
     /// The code, and the position of its chunk's constants in [`Heap::roots`].
     Lua(Rc<Prototype>, usize),
@@ -169,7 +179,7 @@ pub(crate) enum Body {
     Freed,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Coroutine {
     /// Its own thread while it is suspended, and that of its resumer while it is active.
     pub(crate) thread: Thread,

@@ -37,4 +37,4 @@ pub use compile::{SyntaxError, compile};
 pub use error::{Error, Limit, Result};
 pub use number::truncate;
 pub use value::{Id, Text, Value};
-pub use vm::{Host, Lua, RunOptions, Vm};
+pub use vm::{Checkpoint, Host, Lua, RunOptions, Vm};

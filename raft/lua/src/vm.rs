@@ -2,6 +2,7 @@
 
 mod arguments;
 mod calls;
+mod checkpoint;
 mod execute;
 mod messages;
 mod operators;
@@ -9,6 +10,7 @@ mod operators;
 use std::mem;
 
 pub(crate) use calls::Thread;
+pub use checkpoint::Checkpoint;
 
 use crate::code::Constant;
 use crate::heap::{Body, Function, HashedText, Heap, Meter, SPARE_SLOTS_MAX, Table};

@@ -14,6 +14,7 @@ impl Heap {
         roots: impl Iterator<Item = Value>,
         buffer_bytes: usize,
     ) -> Result {
+        self.has_collected = true;
         let mut marks = Marks {
             strings: self.strings.marks(),
             tables: self.tables.marks(),

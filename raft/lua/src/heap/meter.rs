@@ -9,7 +9,7 @@ const COPY_BYTES_PER_STEP: usize = 32;
 /// No collection runs below this size, so ordinary scripts never have one.
 const COLLECTION_BYTES_MIN: usize = 1 << 20;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Meter {
     steps: Cell<u64>,
     steps_max: u64,
@@ -29,6 +29,14 @@ impl Meter {
             collection_bytes: COLLECTION_BYTES_MIN.min(options.bytes_max),
             ..Self::default()
         }
+    }
+
+    /// The counts of `saved` under this step limit, unless these limits would have given others.
+    pub(crate) fn continuing(&self, saved: &Self) -> Option<Self> {
+        (saved.steps() <= self.steps_max && saved.bytes_max == self.bytes_max).then(|| Self {
+            steps_max: self.steps_max,
+            ..saved.clone()
+        })
     }
 
     pub(crate) fn steps(&self) -> u64 {

@@ -18,7 +18,7 @@ const NO_ENTRY: u32 = u32::MAX;
 /// Invariants:
 /// - No entry with a value has a key from 1 to `array.len() + 1`.
 /// - A removed key keeps its position until a key is added, so a traversal may remove keys.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Table {
     /// The values of the keys from 1 on. Any of them may be `nil`.
     pub(crate) array: Vec<Value>,
@@ -29,6 +29,7 @@ pub(crate) struct Table {
     pub(crate) is_read_only: bool,
 }
 
+#[derive(Clone)]
 struct Entry {
     key: Value,
     value: Value,

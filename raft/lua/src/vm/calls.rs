@@ -23,7 +23,7 @@ const FRAME_BYTES: usize = 48;
 const CALL_STEPS: usize = 3;
 
 /// The stack of the main program or of a coroutine.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
     pub(crate) frames: Vec<Frame>,

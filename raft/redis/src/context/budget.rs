@@ -28,9 +28,24 @@ pub(super) struct Budget {
     released: Cell<u64>,
     /// What the replies of a transaction keep.
     reply_work: u64,
+    is_cached_work_free: bool,
 }
 
 impl Context<'_> {
+    /// Charges nothing for loading a library that this thread has cached. It is only for a request
+    /// that is not replicated, and that is repeated with a larger budget if it exceeds this one.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn with_free_cached_work(mut self) -> Self {
+        self.budget.is_cached_work_free = true;
+        self
+    }
+
+    pub(crate) fn is_cached_work_free(&self) -> bool {
+        self.budget.is_cached_work_free
+    }
+
     /// The most work that may be charged now.
     #[inline]
     pub(super) fn work_limit(&self) -> u64 {

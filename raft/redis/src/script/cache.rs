@@ -1,4 +1,5 @@
-//! Compiled scripts, cached per thread. A hit and a miss give the same result and charge.
+//! Compiled scripts and the results of libraries' top levels, cached per thread. A hit and a miss give
+//! the same result, and in apply the same charge.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -6,19 +7,32 @@ use std::fmt;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use kelp_lua::Chunk;
+use kelp_lua::{Checkpoint, Chunk};
 use sha1::{Digest as _, Sha1};
 
 use super::header::{self, Flags};
+use super::register::Registry;
 use crate::{Context, Error, Result};
 
 /// Several times the compiled size of all scripts of a large job queue library.
 const CACHE_BYTES_MAX: u64 = 16 << 20;
+/// About fifty libraries of some dozen functions, or one of several thousand.
+pub(super) const TOP_LEVELS_BYTES_MAX: u64 = 8 << 20;
+/// The memory of the note that a top level is not kept.
+const NOTE_BYTES: u64 = 256;
 /// The work of compiling a byte of a source.
 pub(super) const COMPILE_WORK: u64 = 16;
 
 thread_local! {
-    static CACHE: RefCell<Cache> = RefCell::default();
+    static CACHE: RefCell<Cache<Rc<Program>>> = RefCell::default();
+    static TOP_LEVELS: RefCell<Cache<Option<Rc<TopLevel>>>> = RefCell::default();
+}
+
+/// The state after the top level of a library.
+pub(super) struct TopLevel {
+    pub(super) checkpoint: Checkpoint,
+    pub(super) registry: Registry,
+    pub(super) bytes: u64,
 }
 
 /// A compiled script or library.
@@ -28,6 +42,7 @@ pub(super) struct Program {
     /// `None` for a library, and for a script without a `#!` line.
     pub(super) flags: Option<Flags>,
     source_bytes: u64,
+    key: Key,
 }
 
 impl Program {
@@ -52,8 +67,11 @@ impl Program {
             chunk,
             flags,
             source_bytes: source.len() as u64,
+            key,
         });
-        CACHE.with_borrow_mut(|cache| cache.insert(key, program.clone()));
+        CACHE.with_borrow_mut(|cache| {
+            cache.insert(key, program.clone(), program.bytes(), CACHE_BYTES_MAX);
+        });
         Ok(program)
     }
 
@@ -65,6 +83,9 @@ impl Program {
         source_key: impl FnOnce() -> Bytes,
     ) -> Result<Rc<Self>> {
         let program = if let Some(program) = cached((kind, fingerprint)) {
+            if kind == SourceKind::Library && context.is_cached_work_free() {
+                return Ok(program);
+            }
             program
         } else {
             let source = context
@@ -78,6 +99,22 @@ impl Program {
             .insert((kind, fingerprint), program.bytes());
         context.charge(program.source_bytes * if may_miss { COMPILE_WORK } else { 1 })?;
         Ok(program)
+    }
+
+    /// The result of `run` for this library, and whether it was cached.
+    pub(super) fn top_level(
+        &self,
+        run: impl FnOnce() -> Option<TopLevel>,
+    ) -> (Option<Rc<TopLevel>>, bool) {
+        if let Some(kept) = TOP_LEVELS.with_borrow(|cache| cache.values.get(&self.key).cloned()) {
+            return (kept, true);
+        }
+        let kept = run().map(Rc::new);
+        let bytes = kept.as_ref().map_or(NOTE_BYTES, |kept| kept.bytes);
+        TOP_LEVELS.with_borrow_mut(|cache| {
+            cache.insert(self.key, kept.clone(), bytes, TOP_LEVELS_BYTES_MAX);
+        });
+        (kept, false)
     }
 
     /// Its size in the cache. A chunk counts each name once, but may hold every occurrence.
@@ -168,39 +205,52 @@ impl Fingerprint {
 
 type Key = (SourceKind, Fingerprint);
 
-#[derive(Default)]
-struct Cache {
-    programs: BTreeMap<Key, Rc<Program>>,
-    /// The oldest comes first.
-    order: VecDeque<Key>,
+struct Cache<T> {
+    values: BTreeMap<Key, T>,
+    /// The keys with their bytes. The oldest comes first.
+    order: VecDeque<(Key, u64)>,
     bytes: u64,
 }
 
-impl Cache {
-    /// The newest program stays even if it alone is over the bound.
-    fn insert(&mut self, key: Key, program: Rc<Program>) {
-        self.bytes += program.bytes();
-        while self.bytes > CACHE_BYTES_MAX
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.bytes -= self.programs.remove(&oldest).map_or(0, |old| old.bytes());
+impl<T> Default for Cache<T> {
+    fn default() -> Self {
+        Self {
+            values: BTreeMap::new(),
+            order: VecDeque::new(),
+            bytes: 0,
         }
-        self.order.push_back(key);
-        self.programs.insert(key, program);
+    }
+}
+
+impl<T> Cache<T> {
+    /// The newest value stays even if it alone is over the bound.
+    fn insert(&mut self, key: Key, value: T, bytes: u64, bytes_max: u64) {
+        self.bytes += bytes;
+        while self.bytes > bytes_max
+            && let Some((oldest, bytes)) = self.order.pop_front()
+        {
+            self.values.remove(&oldest);
+            self.bytes -= bytes;
+        }
+        self.order.push_back((key, bytes));
+        self.values.insert(key, value);
     }
 }
 
 fn cached(key: Key) -> Option<Rc<Program>> {
-    CACHE.with_borrow(|cache| cache.programs.get(&key).cloned())
+    CACHE.with_borrow(|cache| cache.values.get(&key).cloned())
 }
 
-/// Empties the cache of this thread, and returns the size of the sources that it had compiled.
+/// Empties the caches of this thread, and returns the size of the sources that it had compiled.
 #[cfg(test)]
 pub(super) fn clear() -> u64 {
-    CACHE
-        .take()
-        .programs
-        .values()
-        .map(|program| program.source_bytes)
-        .sum()
+    TOP_LEVELS.take();
+    let programs = CACHE.take().values;
+    programs.values().map(|program| program.source_bytes).sum()
+}
+
+/// Makes this thread repeat the top levels that it has kept, and returns their number.
+#[cfg(test)]
+pub(super) fn drop_top_levels() -> usize {
+    TOP_LEVELS.with_borrow_mut(|cache| cache.values.values_mut().filter_map(Option::take).count())
 }

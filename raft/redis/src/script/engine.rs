@@ -1,7 +1,7 @@
 //! Runs a program in the interpreter of this thread, and turns its end into a reply.
 //!
-//! Nothing of a run is left for the next one. FCALL therefore runs the top level of the library
-//! again to get its function.
+//! Nothing of a run is left for the next one. FCALL therefore starts at a checkpoint after the top
+//! level of its library, or runs that again. Both give the same result and steps (docs/adr/0081).
 
 use std::cell::Cell;
 use std::fmt::Display;
@@ -12,7 +12,7 @@ use kelp_lua::{self as lua, Limit, Lua, RunOptions, Value, Vm};
 use kelp_wire::RespVersion;
 
 use super::api::{Access, Globals, ScriptHost};
-use super::cache::Program;
+use super::cache::{Program, TOP_LEVELS_BYTES_MAX, TopLevel};
 use super::convert::{self, until_zero};
 use super::header::Flags;
 use super::libraries::Function;
@@ -21,8 +21,12 @@ use crate::{Context, Error, Reply, Result};
 
 /// The work of one step. A script that only computes reaches its step limit before the budget.
 const STEP_WORK: u64 = 4;
-/// Steps of a library's top level, which each FCALL repeats: about 10 ms.
+/// Steps of a library's top level, which each FCALL is charged: about 10 ms.
 const LOAD_STEPS_MAX: u64 = 1_000_000;
+/// A shorter top level registers a few functions, and is not worth the memory of a checkpoint.
+const KEPT_STEPS_MIN: u64 = 256;
+/// The memory of a function in a registry, besides its texts.
+const REGISTERED_BYTES: usize = 256;
 
 thread_local! {
     static INTERPRETER: Cell<Option<Box<(Lua, Globals)>>> = const { Cell::new(None) };
@@ -84,7 +88,7 @@ pub(super) fn run_script(
     invocation: &Invocation<'_>,
 ) -> Result<Reply> {
     let access = invocation.access(context, program.flags)?;
-    run(context, access, RunOptions::default(), |vm, host, _| {
+    run(context, access, RunOptions::default(), 0, |vm, host, _| {
         let [keys, values] = invocation.tables(vm)?;
         vm.replace_field(vm.globals(), "KEYS", keys)?;
         vm.replace_field(vm.globals(), "ARGV", values)?;
@@ -101,16 +105,49 @@ pub(super) fn run_function(
     invocation: &Invocation<'_>,
 ) -> Result<Reply> {
     let access = invocation.access(context, Some(function.flags))?;
+    let (kept, was_cached) = program.top_level(|| save_top_level(context, program));
+    let free = kept
+        .as_ref()
+        .filter(|_| was_cached && context.is_cached_work_free());
+    let free_steps = free.map_or(0, |kept| kept.checkpoint.steps());
     let options = RunOptions::default();
-    run(context, access, options, |vm, host, globals| {
+    run(context, access, options, free_steps, |vm, host, globals| {
+        let call = |vm: &mut Vm<'_>, registry: &Registry| {
+            let entry = registry.get(&function.name.to_ascii_lowercase());
+            let (_, callback) = entry.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
+            vm.use_globals(globals.function);
+            let tables = invocation.tables(vm)?;
+            let result = vm.call(*callback, &tables);
+            reply(vm, host, result, &function.name.escape_ascii())
+        };
+        if let Some(kept) = &kept
+            && let Some(result) = vm.continue_from(&kept.checkpoint, |vm| call(vm, &kept.registry))
+        {
+            return result;
+        }
         let registry = run_top_level(vm, host, globals, program)?;
-        let entry = registry.get(&function.name.to_ascii_lowercase());
-        let (_, callback) = entry.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
-        vm.use_globals(globals.function);
-        let tables = invocation.tables(vm)?;
-        let result = vm.call(*callback, &tables);
-        reply(vm, host, result, &function.name.escape_ascii())
+        call(vm, &registry)
     })
+}
+
+/// Runs a top level, which can reach neither the request nor `math` and `cjson`. After `None` each
+/// call runs it, and reports its failure if there is one.
+fn save_top_level(context: &mut Context<'_>, program: &Program) -> Option<TopLevel> {
+    let host = ScriptHost::new(context, Access::ReadOnly);
+    let saved = interpret(&host, &RunOptions::default(), |vm, globals| {
+        let registry = run_top_level(vm, &host, globals, program).ok()?;
+        let registered = registry.values().map(|(function, _)| {
+            let description_bytes = function.description.as_ref().map_or(0, Bytes::len);
+            REGISTERED_BYTES + 2 * function.name.len() + description_bytes
+        });
+        let bytes = (vm.checkpoint_bytes() + registered.sum::<usize>()) as u64;
+        (vm.steps() >= KEPT_STEPS_MIN && bytes <= TOP_LEVELS_BYTES_MAX).then(|| TopLevel {
+            checkpoint: vm.checkpoint(),
+            registry,
+            bytes,
+        })
+    });
+    saved.ok()?
 }
 
 /// The functions that a library registers, sorted by name.
@@ -119,17 +156,23 @@ pub(super) fn functions_of(context: &mut Context<'_>, program: &Program) -> Resu
         steps_max: LOAD_STEPS_MAX,
         ..RunOptions::default()
     };
-    run(context, Access::ReadOnly, options, |vm, host, globals| {
-        let message = match run_top_level(vm, host, globals, program) {
-            Ok(registry) => return Ok(registry.into_values().map(|entry| entry.0).collect()),
-            Err(lua::Error::Raised(error)) => error_text(vm, error)?,
-            Err(lua::Error::Limit(Limit::Steps)) => b"ERR FUNCTION LOAD timeout".to_vec(),
-            Err(other) => return Err(other),
-        };
-        Err(host.fail(Error::new(
-            [b"ERR Error registering functions: ", &message[..]].concat(),
-        )))
-    })
+    run(
+        context,
+        Access::ReadOnly,
+        options,
+        0,
+        |vm, host, globals| {
+            let message = match run_top_level(vm, host, globals, program) {
+                Ok(registry) => return Ok(registry.into_values().map(|entry| entry.0).collect()),
+                Err(lua::Error::Raised(error)) => error_text(vm, error)?,
+                Err(lua::Error::Limit(Limit::Steps)) => b"ERR FUNCTION LOAD timeout".to_vec(),
+                Err(other) => return Err(other),
+            };
+            Err(host.fail(Error::new(
+                [b"ERR Error registering functions: ", &message[..]].concat(),
+            )))
+        },
+    )
 }
 
 fn run_top_level(
@@ -145,14 +188,33 @@ fn run_top_level(
     Ok(host.registry.take().unwrap_or_default())
 }
 
+/// Runs `body` in the interpreter of this thread, and catches a panic.
+fn interpret<T>(
+    host: &ScriptHost<'_, '_>,
+    options: &RunOptions,
+    body: impl FnOnce(&mut Vm<'_>, &Globals) -> T,
+) -> std::thread::Result<T> {
+    catch_unwind(AssertUnwindSafe(|| {
+        let mut interpreter = INTERPRETER.take().unwrap_or_else(|| {
+            Box::new(Lua::new(Globals::install).expect("the libraries are within the limits"))
+        });
+        let (lua, globals) = &mut *interpreter;
+        let ended = lua.run(host, options, |vm| body(vm, globals));
+        INTERPRETER.set(Some(interpreter));
+        ended
+    }))
+}
+
+/// The first `free_steps` are not charged.
 fn run<T>(
     context: &mut Context<'_>,
     access: Access,
     options: RunOptions,
+    free_steps: u64,
     body: impl FnOnce(&mut Vm<'_>, &ScriptHost<'_, '_>, &Globals) -> lua::Result<T>,
 ) -> Result<T> {
     // Steps are charged afterwards, so a small budget must limit them here.
-    let budget_steps = context.environment.work_max / STEP_WORK;
+    let budget_steps = context.environment.work_max / STEP_WORK + free_steps;
     let options = RunOptions {
         seed: context.random(),
         steps_max: options.steps_max.min(budget_steps),
@@ -161,15 +223,9 @@ fn run<T>(
     let outer = (context.database, context.version, context.is_nested);
     (context.version, context.is_nested) = (RespVersion::V2, true);
     let host = ScriptHost::new(context, access);
-    let ended = catch_unwind(AssertUnwindSafe(|| {
-        let mut interpreter = INTERPRETER.take().unwrap_or_else(|| {
-            Box::new(Lua::new(Globals::install).expect("the libraries are within the limits"))
-        });
-        let (lua, globals) = &mut *interpreter;
-        let ended = lua.run(&host, &options, |vm| (body(vm, &host, globals), vm.steps()));
-        INTERPRETER.set(Some(interpreter));
-        ended
-    }));
+    let ended = interpret(&host, &options, |vm, globals| {
+        (body(vm, &host, globals), vm.steps())
+    });
     let (failure, is_in_command) = (host.failure.take(), host.is_in_command.get());
     (context.database, context.version, context.is_nested) = outer;
     let abort =
@@ -180,7 +236,7 @@ fn run<T>(
         Err(panic) if is_in_command => resume_unwind(panic),
         Err(_) => return Err(abort(&"the Lua interpreter failed")),
     };
-    let work = steps.min(options.steps_max) * STEP_WORK;
+    let work = steps.min(options.steps_max).saturating_sub(free_steps) * STEP_WORK;
     context.release(work);
     let charged = context.charge(work);
     if options.steps_max == budget_steps && matches!(result, Err(lua::Error::Limit(Limit::Steps))) {

@@ -1,6 +1,7 @@
 //! What a comparison with Redis cannot show: limits, stored rows and independence of the cache.
 
 mod recorded;
+mod top_levels;
 
 use super::cache::{self, Digest};
 use crate::testing::{Server, split, transaction};

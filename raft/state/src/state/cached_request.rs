@@ -108,6 +108,7 @@ impl StateView {
         let mut outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
             let context = context.at_features(features_of_reads(features));
             context
+                .with_free_cached_work()
                 .with_slot_check(slots.as_ref())
                 .execute_as(call.request, call.rights)
         });
