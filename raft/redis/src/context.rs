@@ -53,7 +53,7 @@ pub struct Context<'a> {
     overlay: &'a mut Overlay,
     pub(crate) environment: Environment,
     /// The cluster's feature version.
-    features: u32,
+    pub(crate) features: u32,
     /// The user whose ids KELP.ONCE sees.
     pub(crate) user_id: u32,
     pub(crate) database: u8,

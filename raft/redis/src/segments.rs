@@ -14,7 +14,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::layout::{element_prefix, join, prefix_span, put_varint, take_varint};
-use crate::{Context, Deadline, Direction, Error, Result, Row, Span, Store};
+use crate::{COSTS_FEATURES, Context, Deadline, Direction, Error, Result, Row, Span, Store};
 pub(crate) use editor::{Editor, replace};
 pub(crate) use text::Text;
 
@@ -24,8 +24,21 @@ pub const RECORD_KIND: u8 = 7;
 /// As much as a block of the engine.
 pub const SEGMENT_BYTES: usize = 4 << 10;
 
-/// A string up to this length stays in its record, where GET needs one lookup.
+/// [`whole_bytes_max`] below feature version 19.
 pub const WHOLE_BYTES_MAX: usize = 64 << 10;
+
+/// A string up to this length stays in its record, where GET needs one lookup.
+pub const fn whole_bytes_max(features: u32) -> usize {
+    if features < COSTS_FEATURES {
+        WHOLE_BYTES_MAX
+    } else {
+        2 * SEGMENT_BYTES
+    }
+}
+
+/// From feature version 19, the id of each string that goes into segments. It overwrites the rows that
+/// a put has left of the one before, so a key has at most one dead copy. No revision is 0.
+const SHARED_ID: u64 = 0;
 
 /// A string under a longer key stays in its record too, because each row would repeat the key.
 pub const SHORT_KEY_BYTES_MAX: usize = 1 << 10;
@@ -56,14 +69,20 @@ pub struct Segments {
 }
 
 impl Segments {
-    /// A string of zeros that is created at `revision`.
-    fn new(revision: u64, length: usize) -> Self {
-        Self {
+    /// A string of zeros that is created now, for a key whose record names no rows.
+    fn create(context: &mut Context<'_>, key: &[u8], length: usize) -> Result<Self> {
+        let revision = context.environment.revision;
+        let mut segments = Self {
             id: revision,
             count: 0,
             length,
             edited_at: revision,
+        };
+        if context.has_features(COSTS_FEATURES) {
+            segments.id = SHARED_ID;
+            segments.discard(context, key)?;
         }
+        Ok(segments)
     }
 
     pub fn decode(mut body: Bytes) -> Result<Self> {

@@ -130,6 +130,10 @@ mod tests {
         ];
         for request in requests {
             let (mut server, lines) = (server(), request(39));
+            if lines[0].starts_with("setrange") {
+                // Later versions do not store the zeros.
+                server.features = crate::COSTS_FEATURES - 1;
+            }
             let outcome = transaction(&mut server, &lines);
             let text = outcome.reply.encode(RespVersion::V2);
             assert!(text.starts_with(b"-ERR the request needs over 81000 bytes"));

@@ -98,8 +98,8 @@ impl<'k> Editor<'k> {
         context.check_key_length(key)?;
         let (mut segments, whole) = match self.text.body() {
             Some(Body::Segments(segments)) => (*segments, &[][..]),
-            Some(Body::Whole(bytes)) => (Segments::new(revision, 0), &bytes[..]),
-            None => (Segments::new(revision, 0), &[][..]),
+            Some(Body::Whole(bytes)) => (Segments::create(context, key, 0)?, &bytes[..]),
+            None => (Segments::create(context, key, 0)?, &[][..]),
         };
         segments.length = self.length;
         if self.is_edited {
@@ -161,7 +161,7 @@ pub(crate) fn replace(
     if let Some(old) = old {
         context.discard_rows(key, old)?;
     }
-    let mut segments = Segments::new(context.environment.revision, length);
+    let mut segments = Segments::create(context, key, length)?;
     let prefix = segments.prefix(context.database, key);
     for (index, bytes) in contents {
         segments.count += u64::from(put(context, &prefix, index, &bytes)?);

@@ -98,7 +98,10 @@ fn replies_and_notifications_equal_those_for_whole_strings() {
         server
     });
     let mut segmented_count = 0;
-    for line in Random::new(1).lines(2_000, &templates, words) {
+    for (count, line) in (0..).zip(Random::new(1).lines(2_000, &templates, words)) {
+        if count == 1_000 {
+            server.features = COSTS_FEATURES;
+        }
         let command = split(&line);
         let [expected, found] = [&mut whole, &mut server].map(|server| {
             server.pass_millis(1);
@@ -309,4 +312,40 @@ fn a_damaged_record_is_an_error_and_no_panic() {
             assert!(matches!(result, Ok(_) | Err(Error::Corrupt(_))), "{line}");
         }
     }
+}
+
+#[test]
+fn a_string_over_8_kib_goes_into_segments_from_version_19() {
+    for line in [
+        "setrange k 9 y",
+        "setbit k 0 1",
+        "append k ''",
+        "expire k 200",
+        "getex k ex 200",
+    ] {
+        for (features, length, is_split) in
+            [(19, 8_192, false), (19, 8_193, true), (18, 65_536, false)]
+        {
+            let mut server = Server::new();
+            server.features = features;
+            server.call_with("setex k 100", vec![b'x'; length]);
+            server.run(line);
+            assert_eq!(check_rows(&server, "k"), is_split, "{line} {length}");
+        }
+    }
+}
+
+#[test]
+fn a_hyperloglog_whose_deadline_is_renewed_stays_in_segments() {
+    let mut whole = Server::filled("pfadd k", "#", 3_000);
+    whole.run("expire k 100");
+    let mut server = whole.clone();
+    server.run("expire k 200");
+    for line in numbered("pfadd k new#", 0..20) {
+        server.check(&line, &whole.run(&line));
+        assert!(check_rows(&server, "k"));
+        assert!(server.cost.1 <= 3, "{:?}", server.cost);
+    }
+    assert!(server.bulk("get k") == whole.bulk("get k"));
+    server.check("ttl k", ":200");
 }

@@ -5,10 +5,11 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::{
-    Editor, Part, SHORT_KEY_BYTES_MAX, WHOLE_BYTES_MAX, assemble, indexes, part_of, row_key, span,
+    Editor, Part, SEGMENT_BYTES, SHORT_KEY_BYTES_MAX, assemble, indexes, part_of, row_key, span,
+    whole_bytes_max,
 };
 use crate::stored::{Body, Stored};
-use crate::{Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, Result};
+use crate::{COSTS_FEATURES, Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, Result};
 
 /// Up to this many segments are read one by one, which costs less than starting a scan.
 const POINT_READS_MAX: usize = 4;
@@ -56,7 +57,7 @@ impl<'k> Text<'k> {
 
     /// Whether a change that reaches up to byte `end` needs an [`Editor`].
     pub(crate) fn needs_segments(&self, context: &Context<'_>, end: u64) -> bool {
-        let is_large = end.max(self.length() as u64) > WHOLE_BYTES_MAX as u64;
+        let is_large = end.max(self.length() as u64) > whole_bytes_max(context.features) as u64;
         let may_split = self.key.len() <= SHORT_KEY_BYTES_MAX;
         self.is_in_segments() || (is_large && may_split && context.has_features(PAGES_FEATURES))
     }
@@ -127,6 +128,27 @@ impl<'k> Text<'k> {
     /// Stores a whole string in its place, and keeps the deadline.
     pub(crate) fn update(&self, context: &mut Context<'_>, bytes: &[u8]) -> Result<()> {
         context.set_string(self.key, self.stored.as_ref(), bytes, self.deadline())
+    }
+
+    /// Like `update`, but an equal string is not written, and of one in segments that keeps its length
+    /// only the segments that differ.
+    pub(crate) fn update_changed(self, context: &mut Context<'_>, bytes: &[u8]) -> Result<()> {
+        if self.length() != bytes.len() {
+            return self.update(context, bytes);
+        }
+        let old = self.read(context, 0..bytes.len())?;
+        if self.exists() && old == bytes {
+            return Ok(());
+        }
+        if !self.is_in_segments() || !context.has_features(COSTS_FEATURES) {
+            return self.update(context, bytes);
+        }
+        let mut editor = Editor::new(self);
+        let pairs = old.chunks(SEGMENT_BYTES).zip(bytes.chunks(SEGMENT_BYTES));
+        for (index, (_, new)) in pairs.enumerate().filter(|(_, (old, new))| old != new) {
+            editor.write(context, index * SEGMENT_BYTES, new)?;
+        }
+        editor.save(context).map(drop)
     }
 
     pub(super) fn body(&self) -> Option<&Body> {

@@ -50,7 +50,7 @@ fn pfadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         has_changed |= sketch.add(context, element)?;
     }
     if has_changed {
-        save(context, &old, &sketch)?;
+        old.update_changed(context, sketch.as_bytes())?;
         context.notify(Class::String, "pfadd", &arguments[1]);
     }
     Ok(Reply::count(has_changed))
@@ -97,7 +97,7 @@ fn pfmerge(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (old, mut sketch) = open(context, &arguments[1])?;
     let (registers, has_dense) = union(context, &sketch, &arguments[2..])?;
     sketch.replace(&registers, has_dense);
-    save(context, &old, &sketch)?;
+    old.update_changed(context, sketch.as_bytes())?;
     context.notify(Class::String, "pfadd", &arguments[1]);
     Ok(Reply::ok())
 }
@@ -128,7 +128,7 @@ fn pfdebug(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
     };
     sketch.make_dense(context)?;
-    save(context, &old, &sketch)?;
+    old.update_changed(context, sketch.as_bytes())?;
     Ok(reply)
 }
 
@@ -158,13 +158,6 @@ fn open<'k>(context: &mut Context<'_>, key: &'k [u8]) -> Result<(Text<'k>, Sketc
     let old = Text::open(context, key)?;
     let sketch = old.whole(context)?.map(|bytes| Sketch::parse(&bytes));
     Ok((old, sketch.transpose()?.unwrap_or_else(Sketch::empty)))
-}
-
-fn save(context: &mut Context<'_>, old: &Text<'_>, sketch: &Sketch) -> Result<()> {
-    if old.equals(context, sketch.as_bytes())? {
-        return Ok(());
-    }
-    old.update(context, sketch.as_bytes())
 }
 
 /// The maximum of each register, and whether any of the sketches is dense.

@@ -2,7 +2,7 @@
 //!
 //! The callers charge this work to the entry, as they do for a whole string.
 
-use kelp_redis::segments::{self, SEGMENT_BYTES, SHORT_KEY_BYTES_MAX, WHOLE_BYTES_MAX};
+use kelp_redis::segments::{self, SEGMENT_BYTES, SHORT_KEY_BYTES_MAX, whole_bytes_max};
 use kelp_redis::{Context, Reply};
 
 use super::Execution;
@@ -19,7 +19,7 @@ impl Execution<'_> {
     pub(super) fn needs_segments(&self, user_key: &[u8], form: Form, length: usize) -> bool {
         match form {
             Form::Plain => {
-                length > WHOLE_BYTES_MAX
+                length > whole_bytes_max(self.features)
                     && user_key.len() <= SHORT_KEY_BYTES_MAX
                     && self.features >= PAGES_FEATURES
             }

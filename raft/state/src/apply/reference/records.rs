@@ -20,6 +20,7 @@ const KEY_PREFIX_BYTES: usize = 2;
 const ENTRY_WORK_MAX: usize = 64 << 20;
 /// A longer string goes into segments, and an append then copies one of those.
 const WHOLE_BYTES_MAX: usize = 64 << 10;
+const WHOLE_BYTES_MAX_FROM_19: usize = 8 << 10;
 const SEGMENT_BYTES: usize = 4 << 10;
 
 impl ReferenceModel {
@@ -301,7 +302,11 @@ impl ReferenceModel {
     }
 
     fn is_large(&self, key: &[u8], value: &[u8]) -> bool {
-        self.features >= 11 && value.len() > WHOLE_BYTES_MAX && key.len() <= 1 << 10
+        let bytes_max = match self.features {
+            ..19 => WHOLE_BYTES_MAX,
+            _ => WHOLE_BYTES_MAX_FROM_19,
+        };
+        self.features >= 11 && value.len() > bytes_max && key.len() <= 1 << 10
     }
 
     fn append(

@@ -64,6 +64,7 @@ fn opcodes_on_large_strings_equal_the_model() {
     for index in 0..400 {
         let chosen: Vec<_> = match index {
             20 => vec![raise(PAGES_FEATURES)],
+            200 => vec![raise(crate::COSTS_FEATURES)],
             _ if index < 2 => vec![raise(RELEASE_0_3_FEATURES)],
             _ => (0..3)
                 .map(|_| operations[below(operations.len())].clone())
@@ -256,4 +257,26 @@ fn a_watcher_must_scan_again_after_a_revision_with_more_bytes_than_are_kept() {
     let kept_from = found[0].0.revision;
     let result = changes.read_whole(replica.view(), &ALL_KEYS, after, 1, bytes_max);
     assert_eq!(result.err(), Some(Trimmed { kept_from }));
+}
+
+#[test]
+fn a_string_that_is_put_and_renewed_again_and_again_has_the_rows_of_one_copy() {
+    let mut replica = Replica::new();
+    replica.run_at(NOW, &[raise(crate::COSTS_FEATURES)]);
+    let saved = |byte, length| {
+        let put = Operation::Put {
+            key: "k".into(),
+            value: vec![byte; length].into(),
+            expiry: Expiry::After(5),
+        };
+        [put, expire("k", Expiry::After(9))]
+    };
+    // Over 64 rows are deleted as a range.
+    for before in [100_000, 300_000] {
+        for (byte, length, rows) in [(2, 60_000, 15), (0, 60_000, 0), (3, 9_000, 3)] {
+            replica.run_at(NOW, &[saved(1, before), saved(byte, length)].concat());
+            assert_eq!(row_count(&replica), rows);
+            assert!(replica.record(b"k").value == vec![byte; length]);
+        }
+    }
 }
