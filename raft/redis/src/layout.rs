@@ -112,6 +112,17 @@ impl Value {
     }
 }
 
+/// Whether an encoded record is that of a string in segments, or of a collection with an id.
+#[doc(hidden)]
+#[inline]
+pub fn names_rows(record: &[u8]) -> bool {
+    match record.first() {
+        Some(kind) if *kind == Kind::String as u8 => false,
+        Some(&crate::segments::RECORD_KIND) => true,
+        _ => record.get(HEAD_BYTES).is_some_and(|id| *id != 0),
+    }
+}
+
 pub(crate) fn encode_record(
     kind: Kind,
     revision: u64,

@@ -76,7 +76,9 @@ pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;
 pub use keys::listing::{STORED_CURSOR_BITS, stored_cursor};
-pub use keys::staging::{Findings, find_orphans, inspect_collections};
+pub use keys::staging::{
+    Findings, find_orphans, inspect_collections, orphans_of, visit_collections,
+};
 pub use layout::{Deadline, Kind, Value};
 #[doc(hidden)]
 pub use lookups::Lookups;

@@ -7,12 +7,14 @@
 //!   that count and in the new one.
 //! - `estimates` keeps `samples` of the rows in memory, and a read of them touches no disk.
 //!
-//! The node calls [`CountUpkeep::step`] for the background work of both.
+//! The node calls [`CountUpkeep::step`] for the background work of both. For the same reason no put
+//! knows whether it leaves rows behind; `replaced` notes the keys where it may.
 
 mod deleted_ranges;
 mod estimates;
 mod exact;
 mod journal;
+mod replaced;
 mod sample;
 mod samples;
 mod scope;

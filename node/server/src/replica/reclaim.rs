@@ -2,17 +2,19 @@
 //! the maintenance of the others: their conversion to pages, and the rest of a large removal. It also
 //! deletes the old replies of KELP.ONCE.
 //!
-//! The leader walks slowly from collection to collection, and proposes only when it finds work.
+//! The leader checks the keys that were replaced (docs/adr/0080). For all else it walks slowly from
+//! collection to collection. It proposes only when it finds work.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::own::once;
-use kelp_redis::{OWN_COMMANDS_FEATURES, PAGES_FEATURES, Reply, inspect_collections};
+use kelp_redis::{OWN_COMMANDS_FEATURES, PAGES_FEATURES, Reply};
 use kelp_seams::Executor;
 
 use super::disk_space::DiskSpace;
+use super::epochs::term_as_leader;
 use super::{Replica, maintenance};
 
 /// The pause between walks. Without collections a walk is one seek.
@@ -23,16 +25,67 @@ const STEP_PAUSE: Duration = Duration::from_millis(100);
 const STEP_COUNT: usize = 64;
 /// The pause between steps of maintenance, each of which holds up other writes for about 5 ms.
 const MAINTENANCE_PAUSE: Duration = Duration::from_millis(10);
+/// The pause between checks of replaced keys, so that a key that is put often is checked once.
+const REPLACED_PAUSE: Duration = Duration::from_secs(1);
+/// A step that has deleted so many orphans was worth its seeks, so the next one follows at once.
+const WORTHWHILE_COUNT: usize = 16;
 
 /// Runs until the node stops.
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, disk: Arc<DiskSpace>) {
+    tokio::join!(
+        follow_replaced(&replica, &*executor),
+        walk(&replica, &*executor, &disk),
+    );
+}
+
+async fn follow_replaced(replica: &Replica, executor: &dyn Executor) {
+    let mut leader_changes = replica.leadership.changes();
+    loop {
+        let counts = Arc::clone(replica.raft.counts());
+        let mut pause = REPLACED_PAUSE;
+        // `leads` follows a change later, and is false during a short loss of contact.
+        if counts.follow_replaced(term_as_leader(replica).is_some())
+            && let Some((orphans, has_more)) =
+                maintenance::read(executor, move || counts.find_replaced()).await
+        {
+            let count = reclaim(replica, &orphans).await;
+            if has_more {
+                if count >= WORTHWHILE_COUNT {
+                    continue;
+                }
+                pause = STEP_PAUSE;
+            }
+        }
+        tokio::select! {
+            biased;
+            Ok(()) = leader_changes.changed() => {}
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
+
+/// Logs commands until one deletes nothing, and returns the sum of their counts. A command that
+/// ends early has handled at least as many of the first prefixes as it counts.
+async fn reclaim(replica: &Replica, orphans: &[Bytes]) -> usize {
+    let mut done_count = 0;
+    while done_count < orphans.len()
+        && let Some(Reply::Integer(count)) =
+            maintenance::propose(replica, command("kelp.reclaim", &orphans[done_count..])).await
+        && let Ok(count @ 1..) = usize::try_from(count)
+    {
+        done_count += count;
+    }
+    done_count
+}
+
+async fn walk(replica: &Replica, executor: &dyn Executor, disk: &DiskSpace) {
     loop {
         tokio::time::sleep(WALK_PAUSE).await;
-        forget_old_replies(&replica, &*executor).await;
+        forget_old_replies(replica, executor).await;
         let mut from = Bytes::new();
         while replica.leads()
             && replica.raft.redis_settings().is_some()
-            && let Some(next) = step(&replica, &*executor, &disk, from).await
+            && let Some(next) = step(replica, executor, disk, from).await
         {
             from = next;
         }
@@ -61,17 +114,10 @@ async fn step(
     disk: &DiskSpace,
     from: Bytes,
 ) -> Option<Bytes> {
-    let view = replica.raft.state().view();
-    let find = move || {
-        let clock = view.clock()?.get();
-        view.redis(0)?
-            .read(|store| inspect_collections(store, from, clock, STEP_COUNT))
-    };
+    let counts = Arc::clone(replica.raft.counts());
+    let find = move || counts.walk_collections(from, STEP_COUNT);
     let found = maintenance::read(executor, find).await?;
-    let has_reclaimed = !found.orphans.is_empty()
-        && maintenance::propose(replica, command("kelp.reclaim", &found.orphans))
-            .await
-            .is_some();
+    let has_reclaimed = reclaim(replica, &found.orphans).await > 0;
     let has_deleted = maintain(replica, &found.detached, None).await;
     // A conversion takes more space until compaction has dropped the old rows.
     let has_converted = maintain(replica, &found.unconverted, Some(disk)).await;

@@ -131,8 +131,14 @@ pub(super) fn reclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
                 .inspect(|found| read_bytes += found.as_ref().map_or(0, Bytes::len))
         };
         if is_orphan(prefix, context.environment.clock, get)? {
-            discard(context, prefix.clone())?;
+            // Many small orphans must not each leave a range tombstone.
+            let may_be_few = context.has_features(crate::COSTS_FEATURES);
+            let row_count = if may_be_few { 0 } else { u64::MAX };
+            context.delete_span(prefix_span(prefix.clone()), row_count)?;
             count += 1;
+            if may_be_few && context.work() >= 2 * STEP_BYTES_MAX as u64 {
+                break;
+            }
         }
         // Large strings must not exhaust the budget each time. The next walk finds the rest.
         if read_bytes >= STEP_BYTES_MAX {
@@ -154,6 +160,20 @@ pub fn find_orphans(
 ) -> Result<(Vec<Bytes>, Option<Bytes>)> {
     let (prefixes, next) = element_prefixes(store, from, count_max)?;
     Ok((orphans_among(store, &prefixes, clock)?, next))
+}
+
+/// The orphans among the first `count_max` prefixes of one user key, and whether it may have more.
+#[doc(hidden)]
+pub fn orphans_of(
+    store: &dyn Store,
+    database: u8,
+    key: &[u8],
+    clock: u64,
+    count_max: usize,
+) -> Result<(Vec<Bytes>, bool)> {
+    let rows = element_prefix(database, key, 0)..element_prefix(database, key, u64::MAX);
+    let (prefixes, next) = prefixes_in(store, rows, count_max)?;
+    Ok((orphans_among(store, &prefixes, clock)?, next.is_some()))
 }
 
 /// What one step of the leader's walk over the collections has found.
@@ -178,7 +198,20 @@ pub fn inspect_collections(
     clock: u64,
     count_max: usize,
 ) -> Result<Findings> {
+    visit_collections(store, from, clock, count_max, &mut |_| {})
+}
+
+/// Like [`inspect_collections`], and shows all prefixes of the step to `visit`.
+#[doc(hidden)]
+pub fn visit_collections(
+    store: &dyn Store,
+    from: Bytes,
+    clock: u64,
+    count_max: usize,
+    visit: &mut dyn FnMut(&[Bytes]),
+) -> Result<Findings> {
     let (prefixes, next) = element_prefixes(store, from, count_max)?;
+    visit(&prefixes);
     let mut findings = Findings {
         orphans: orphans_among(store, &prefixes, clock)?,
         detached: Vec::new(),
@@ -203,6 +236,14 @@ fn element_prefixes(
 ) -> Result<(Vec<Bytes>, Option<Bytes>)> {
     let mut rest = prefix_span(Bytes::from_static(&[ELEMENT]));
     rest.start = rest.start.max(from);
+    prefixes_in(store, rest, count_max)
+}
+
+fn prefixes_in(
+    store: &dyn Store,
+    mut rest: crate::Span,
+    count_max: usize,
+) -> Result<(Vec<Bytes>, Option<Bytes>)> {
     let mut prefixes = Vec::new();
     for _ in 0..count_max {
         let first = (!rest.is_empty()).then(|| store.scan(rest.clone(), Direction::Forward).next());

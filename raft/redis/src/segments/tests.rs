@@ -349,3 +349,16 @@ fn a_hyperloglog_whose_deadline_is_renewed_stays_in_segments() {
     assert!(server.bulk("get k") == whole.bulk("get k"));
     server.check("ttl k", ":200");
 }
+
+#[test]
+fn reclaiming_a_few_segments_leaves_no_range_tombstone_from_version_19() {
+    for (features, length, write_count) in [(18, 70_000, 1), (19, 70_000, 18), (19, 300_000, 1)] {
+        let mut server = Server::new();
+        server.features = features;
+        server.call_with("setrange k 0", vec![b'x'; length]);
+        let prefix = segments_of(&server, 0, "k").unwrap().prefix(0, b"k");
+        server.store.rows.remove(&record_key(0, b"k"));
+        server.call_with("kelp.reclaim", prefix);
+        assert_eq!((server.cost.1, server.store.rows.len()), (write_count, 0));
+    }
+}

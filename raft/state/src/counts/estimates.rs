@@ -12,6 +12,7 @@ use kelp_redis::layout::{ELEMENT, prefix_span};
 use kelp_storage::{IndexedBatch, ReadView};
 
 use super::deleted_ranges::DeletedRanges;
+use super::replaced::Replaced;
 use super::sample::ByHash;
 use super::samples::{DatabaseCounts, Samples, SlotCounts, hash_of};
 use super::spans::Spans;
@@ -44,6 +45,8 @@ pub(super) struct Estimates {
     finished_walk_count: u64,
     /// What was written since the running step of the walk took its view.
     written: Option<Written>,
+    /// Present on a leader. It is here to share the pass over each batch, and its hashes.
+    pub(super) replaced: Option<Replaced>,
 }
 
 #[derive(Default)]
@@ -67,6 +70,7 @@ impl Estimates {
             walk: None,
             finished_walk_count: 0,
             written: None,
+            replaced: None,
         }
     }
 
@@ -99,6 +103,9 @@ impl Estimates {
                 }
             } else if is_counted(key) {
                 let hash = hash_of(key);
+                if let (RECORD, Some(replaced)) = (key[0], &mut self.replaced) {
+                    replaced.write(hash, key, value);
+                }
                 if let Some(written) = &mut self.written {
                     written.hashes.insert(hash);
                     (self.written).take_if(|written| written.hashes.len() > WRITTEN_COUNT_MAX);

@@ -2,6 +2,7 @@
 
 mod estimates;
 mod exact;
+mod replaced;
 
 use kelp_storage::IndexedBatch;
 
