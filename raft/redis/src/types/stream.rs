@@ -5,6 +5,7 @@
 
 mod add;
 mod claim;
+mod delivery;
 mod export;
 mod group;
 mod id;

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::group::{DELIVERY_COUNT_MAX, Delivery, Group};
+use super::delivery::{DELIVERY_COUNT_MAX, Delivery};
+use super::group::Group;
 use super::record::{Stream, entry_reply};
 use crate::arguments::{keyword, next};
 use crate::layout::join;

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes};
 
-use super::group::{Consumer, Delivery, Group};
+use super::delivery::Delivery;
+use super::group::{Consumer, Group};
 use super::id::{ALL, Ids};
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;

@@ -7,6 +7,7 @@ use std::collections::btree_map::Entry;
 
 use bytes::{Buf, Bytes};
 
+use super::delivery::Delivery;
 use super::id::{ALL, Ids};
 use super::id_table::IdTable;
 use super::named_row::NamedRow;
@@ -24,11 +25,6 @@ const UNCHANGED_SINCE: u8 = 9;
 const CONSUMERS: u8 = 1;
 const PENDING: u8 = 2;
 const PENDING_BY_CONSUMER: u8 = 3;
-
-/// The highest delivery count, which XNACK FATAL sets.
-pub(super) const DELIVERY_COUNT_MAX: u64 = i64::MAX.cast_unsigned();
-/// The delivery time of an entry that XNACK has released. No client can set it.
-const RELEASED_AT: u64 = u64::MAX;
 
 /// A consumer group. Changes to it and its consumers take effect with [`Group::save`].
 ///
@@ -389,57 +385,6 @@ impl Consumer {
         put_varint(&mut out, self.seen_at);
         put_optional(&mut out, self.active_at);
         self.row.write(context, out)
-    }
-}
-
-/// The last delivery of a pending entry.
-#[derive(Clone, Debug)]
-pub(super) struct Delivery {
-    pub(super) id: StreamId,
-    /// In Unix milliseconds.
-    pub(super) at: u64,
-    pub(super) count: u64,
-    pub(super) owner: Bytes,
-}
-
-impl Delivery {
-    /// A pending entry without an owner.
-    pub(super) fn released(id: StreamId, count: u64) -> Self {
-        Self {
-            id,
-            at: RELEASED_AT,
-            count,
-            owner: Bytes::new(),
-        }
-    }
-
-    /// The owner, unless the entry was released.
-    pub(super) fn consumer(&self) -> Option<&Bytes> {
-        (self.at != RELEASED_AT).then_some(&self.owner)
-    }
-
-    /// A released entry is idle for longer than any limit.
-    pub(super) fn idle_millis(&self, context: &Context<'_>) -> i64 {
-        if self.consumer().is_none() {
-            return i64::MAX;
-        }
-        i64::try_from(context.unix_millis().saturating_sub(self.at)).unwrap_or(i64::MAX)
-    }
-
-    fn decode(id: StreamId, mut value: Bytes) -> Result<Self> {
-        Ok(Self {
-            id,
-            at: take_varint(&mut value)?,
-            count: take_varint(&mut value)?,
-            owner: value,
-        })
-    }
-
-    fn encode(&self) -> Bytes {
-        let mut out = varint(self.at);
-        put_varint(&mut out, self.count);
-        out.extend_from_slice(&self.owner);
-        out.into()
     }
 }
 

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use kelp_wire::RespVersion;
 
 use super::count_or_all;
-use super::group::{Delivery, Group};
+use super::delivery::Delivery;
+use super::group::Group;
 use super::id::ALL;
 use super::record::{Stream, entry_reply};
 use crate::arguments::{integer, is, keyword};

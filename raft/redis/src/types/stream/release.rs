@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::group::{DELIVERY_COUNT_MAX, Delivery, Group};
+use super::delivery::{DELIVERY_COUNT_MAX, Delivery};
+use super::group::Group;
 use super::unsigned;
 use crate::arguments::{at_least, keyword, next_many, shown};
 use crate::{Context, Error, Reply, Result, StreamId};

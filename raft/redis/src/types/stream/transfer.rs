@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use kelp_seams::ColdSort;
 
-use super::group::{Delivery, Group};
+use super::delivery::Delivery;
+use super::group::Group;
 use super::id::ALL;
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
