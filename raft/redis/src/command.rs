@@ -36,6 +36,8 @@ pub(crate) struct Extras {
     pub(crate) has_option_of_0_3: Option<fn(&[Bytes]) -> bool>,
     /// Whether a call has the option IFREV, which needs [`crate::OWN_COMMANDS_FEATURES`].
     pub(crate) compares_revision: Option<fn(&[Bytes]) -> bool>,
+    /// Whether a call has an option that needs [`crate::COSTS_FEATURES`].
+    pub(crate) has_option_of_19: Option<fn(&[Bytes]) -> bool>,
     /// The keys that a call reads, all of which need read access.
     pub(crate) covered_range: Option<CoveredRange>,
     /// What scripts run in the place of a node's command. It is part of the log format.
@@ -67,6 +69,7 @@ impl Extras {
     pub(crate) const NONE: Self = Self {
         has_option_of_0_3: None,
         compares_revision: None,
+        has_option_of_19: None,
         covered_range: None,
         in_script: None,
         declares_no_writes: None,

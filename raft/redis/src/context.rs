@@ -4,6 +4,7 @@ mod budget;
 mod effects;
 mod environment;
 mod held;
+mod options;
 mod pages;
 mod records;
 mod rows;
@@ -272,7 +273,7 @@ impl<'a> Context<'a> {
         let call = ScopedCall {
             database: self.database,
             command: spec.command(),
-            arguments,
+            arguments: &self.command_to_check(arguments),
         };
         let checked = rights.check_within(call, &mut steps);
         self.charge(CHECK_STEPS_MAX - steps)?;
@@ -402,7 +403,7 @@ impl<'a> Context<'a> {
             }
         }
         if let Some(slots) = self.slots {
-            slots.begin(self.database, request)?;
+            slots.begin(self.database, &self.request_to_check(request))?;
         }
         self.version = request.version;
         self.is_nested = request.is_transaction;
@@ -465,7 +466,7 @@ impl<'a> Context<'a> {
 
     /// An unknown command needs no rights.
     fn without_lacking_commands<'r>(&self, request: &'r Request) -> Cow<'r, Request> {
-        let mut known = Cow::Borrowed(request);
+        let mut known = self.request_to_check(request);
         let is_known = |command: &Vec<Bytes>| !self.lacks_command(command);
         if !request.commands.iter().all(is_known) {
             known.to_mut().commands.retain(is_known);

@@ -16,8 +16,9 @@ use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, acl, cluster,
-    connection, eviction, keys, own, pubsub, rdb, script, sentinel, server, sort, types,
+    COSTS_FEATURES, Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result,
+    acl, cluster, connection, eviction, keys, own, pubsub, rdb, script, sentinel, server, sort,
+    types,
 };
 
 pub(crate) use rows::commands;
@@ -165,6 +166,10 @@ impl Spec {
     /// The feature version from which apply knows the command with these options; 0 if release
     /// 0.2.0 does. The arity was checked.
     pub fn needed_features(&self, arguments: &[Bytes]) -> u32 {
+        let has_option = self.command().extras.has_option_of_19;
+        if has_option.is_some_and(|has_option| has_option(arguments)) {
+            return COSTS_FEATURES;
+        }
         let compares = self.command().extras.compares_revision;
         if compares.is_some_and(|compares| compares(arguments)) {
             return OWN_COMMANDS_FEATURES;

@@ -43,7 +43,7 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    pub(super) fn new(prefix: Bytes) -> Self {
+    pub(crate) fn new(prefix: Bytes) -> Self {
         Self {
             prefix,
             root: Page::empty_leaf(),
@@ -53,7 +53,7 @@ impl Tree {
         }
     }
 
-    pub(super) fn decode(prefix: Bytes, mut bytes: Bytes) -> Result<Self> {
+    pub(crate) fn decode(prefix: Bytes, mut bytes: Bytes) -> Result<Self> {
         Ok(Self {
             prefix,
             count: take_varint(&mut bytes)?,
@@ -63,7 +63,7 @@ impl Tree {
         })
     }
 
-    pub(super) fn encode_into(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         for number in [self.count, self.last_number, self.detached] {
             put_varint(out, number);
         }

@@ -201,7 +201,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         }
         let mut context = self.context.borrow_mut();
         if let Some(slots) = context.slots {
-            slots.add_call(context.database, row, arguments)?;
+            slots.add_call(context.database, row, &context.command_to_check(arguments))?;
         }
         let reply = context.call(row, arguments);
         context.release_finished();

@@ -114,6 +114,38 @@ pub(super) fn xautoclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Resu
     ]))
 }
 
+/// Claims up to `count` entries for XREADGROUP, and returns their replies.
+pub(super) fn claim_idle(
+    context: &mut Context<'_>,
+    stream: &Stream,
+    group: &mut Group,
+    owner: &Bytes,
+    millis_min: u64,
+    count: usize,
+) -> Result<Vec<Reply>> {
+    let claim = Claim::new(context, owner);
+    let due = group
+        .idle_index(context)?
+        .idle_entries(context, stream, millis_min, count)?;
+    let mut claimed = Vec::new();
+    for entry in due {
+        let old = group
+            .delivery(context, entry.id)?
+            .ok_or(Error::Corrupt("pending list"))?;
+        let reply = claim.transfer(context, group, Some(&old), entry.id, entry.value)?;
+        claimed.push(with_history(reply, entry.idle_millis, old.count));
+    }
+    Ok(claimed)
+}
+
+/// Adds to the reply for an entry how long it was idle, and how often it was delivered before.
+pub(super) fn with_history(mut entry: Reply, idle_millis: u64, count: u64) -> Reply {
+    if let Reply::Array(parts) = &mut entry {
+        parts.extend([idle_millis, count].map(Reply::count));
+    }
+    entry
+}
+
 /// What a command records for each entry that it claims.
 struct Claim<'a> {
     owner: &'a Bytes,

@@ -10,9 +10,11 @@ use bytes::{Buf, Bytes};
 use super::delivery::Delivery;
 use super::id::{ALL, Ids};
 use super::id_table::IdTable;
+use super::idle::IdleIndex;
 use super::named_row::NamedRow;
 use super::record::Stream;
 use crate::collection::Collection;
+use crate::collection::tree::{PAGES, Tree};
 use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::layout::{join, prefix_span, put_varint, take_varint};
 use crate::{Class, Context, Direction, Error, Result, StreamId};
@@ -26,6 +28,10 @@ const CONSUMERS: u8 = 1;
 const PENDING: u8 = 2;
 const PENDING_BY_CONSUMER: u8 = 3;
 
+/// The removal of a consumer with more entries drops the index by time, so that it costs no more
+/// than without one.
+const INDEX_REMOVALS_MAX: u64 = 1_024;
+
 /// A consumer group. Changes to it and its consumers take effect with [`Group::save`].
 ///
 /// Invariant: each pending entry is also in the list of its owner, and in no other. A released
@@ -38,6 +44,7 @@ pub(super) struct Group {
     /// The row of [`groups_unchanged_since`].
     unchanged_key: Bytes,
     pub(super) pending: IdTable,
+    pub(super) idle: Option<IdleIndex>,
     pub(super) last_id: StreamId,
     pub(super) entries_read: Option<u64>,
     pub(super) consumer_count: u64,
@@ -143,6 +150,9 @@ impl Group {
         put_optional(&mut out, self.entries_read);
         put_varint(&mut out, self.consumer_count);
         put_varint(&mut out, self.consumers_added);
+        if let Some(index) = &self.idle {
+            index.0.encode_into(&mut out);
+        }
         self.row.write(context, out)?;
         if context.effects.has_changed_data && context.get(&self.unchanged_key)?.is_some() {
             context.delete(self.unchanged_key)?;
@@ -224,6 +234,7 @@ impl Group {
         context: &mut Context<'_>,
         mut consumer: Consumer,
     ) -> Result<()> {
+        self.remove_from_idle_index(context, &consumer)?;
         if consumer.pending.count == self.pending.count {
             self.pending.clear(context)?;
         } else {
@@ -245,6 +256,7 @@ impl Group {
         count: usize,
     ) -> Result<()> {
         context.effects.has_changed_data = true;
+        self.drop_idle_index(context)?;
         let own = &mut self.consumer(context, name)?.pending;
         let mut oldest = own.page(context, ALL, count + 1)?;
         let (kept, _) = oldest.pop().ok_or(Error::Corrupt("pending list"))?;
@@ -289,6 +301,10 @@ impl Group {
         new: &Delivery,
     ) -> Result<()> {
         context.effects.has_changed_data = true;
+        if let Some(index) = &mut self.idle {
+            old.map_or(Ok(()), |old| index.remove(context, old))?;
+            index.insert(context, new)?;
+        }
         if let Some(old) = old {
             context.put(self.pending.key(new.id), new.encode())?;
             if old.consumer() == new.consumer() {
@@ -311,8 +327,51 @@ impl Group {
         context: &mut Context<'_>,
         delivery: &Delivery,
     ) -> Result<()> {
+        if let Some(index) = &mut self.idle {
+            index.remove(context, delivery)?;
+        }
         self.pending.remove(context, delivery.id)?;
         self.disown(context, delivery)
+    }
+
+    /// The index by delivery time, which is written if the group has none.
+    pub(super) fn idle_index(&mut self, context: &mut Context<'_>) -> Result<&IdleIndex> {
+        if let Some(index) = self.idle.take() {
+            return Ok(self.idle.insert(index));
+        }
+        // A trial that exceeds its lower budget must go to the log.
+        context.effects.has_changed_data = true;
+        context.require(self.pending.count, 8 * ROW_WORK)?;
+        let keys = self
+            .deliveries(context, None, ALL)
+            .map(|each| Ok(IdleIndex::key_of(&each?)));
+        let keys = keys.collect::<Result<_>>()?;
+        Ok(self
+            .idle
+            .insert(IdleIndex::create(context, self.prefix.clone(), keys)?))
+    }
+
+    fn remove_from_idle_index(
+        &mut self,
+        context: &mut Context<'_>,
+        owner: &Consumer,
+    ) -> Result<()> {
+        if owner.pending.count > INDEX_REMOVALS_MAX {
+            return self.drop_idle_index(context);
+        }
+        if let Some(mut index) = self.idle.take() {
+            let all: Result<Vec<_>> = self.deliveries(context, Some(owner), ALL).collect();
+            all?.iter().try_for_each(|old| index.remove(context, old))?;
+            self.idle = Some(index);
+        }
+        Ok(())
+    }
+
+    fn drop_idle_index(&mut self, context: &mut Context<'_>) -> Result<()> {
+        match self.idle.take() {
+            Some(_) => context.delete_span(prefix_span(join(&[&self.prefix, &[PAGES]])), u64::MAX),
+            None => Ok(()),
+        }
     }
 
     /// Removes an entry from the list of its owner.
@@ -335,6 +394,9 @@ impl Group {
             entries_read: take_optional(value)?,
             consumer_count: take_varint(value)?,
             consumers_added: take_varint(value)?,
+            idle: (!value.is_empty())
+                .then(|| Tree::decode(prefix.clone(), value.clone()).map(IdleIndex))
+                .transpose()?,
             loaded: BTreeMap::new(),
             row,
             number,

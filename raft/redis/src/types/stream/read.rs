@@ -5,20 +5,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_wire::RespVersion;
 
+use super::claim::{claim_idle, with_history};
 use super::count_or_all;
 use super::delivery::Delivery;
 use super::group::Group;
 use super::id::ALL;
 use super::record::{Stream, entry_reply};
 use crate::arguments::{integer, is, keyword};
+use crate::command::Command;
 use crate::context::WRITE_WORK;
 use crate::number::parse_integer;
 use crate::{
-    Blocked, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
+    Blocked, COSTS_FEATURES, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result,
+    StreamId,
 };
 
 /// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
 const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
+
+/// Deliveries, XCLAIM and XNACK change no key. A client that waits with CLAIM checks for them this often.
+const CLAIM_CHECK_MILLIS: u64 = 100;
 
 const LAST_ID_IN_GROUP: Error = Error::of(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
@@ -95,19 +101,58 @@ pub(super) fn xread(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     })
 }
 
-/// The keys of XREAD and XREADGROUP. A group or consumer may be named `streams`.
+/// The keys of XREAD and XREADGROUP.
 pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
+    option_position(arguments, "streams").map_or_else(Vec::new, |at| {
+        (at + 1..).take((arguments.len() - at - 1) / 2).collect()
+    })
+}
+
+/// Whether a command is an XREADGROUP with CLAIM, which the passing of time can unblock.
+pub fn claims_idle_entries(command: &[Bytes]) -> bool {
+    claim_position(command).is_some()
+}
+
+/// The command with an unknown word in the place of CLAIM, if it is or wraps a call with that option.
+pub(crate) fn without_claim_option(command: &[Bytes]) -> Option<Vec<Bytes>> {
+    let (_, inner) = Command::resolve_any(command).ok()?.innermost(command);
+    let at = command.len() - inner.len() + claim_position(inner)?;
+    let mut command = command.to_vec();
+    command[at] = Bytes::new();
+    Some(command)
+}
+
+fn claim_position(command: &[Bytes]) -> Option<usize> {
+    is(command.first()?, "xreadgroup").then(|| option_position(command, "claim"))?
+}
+
+/// A group or consumer may have the name of an option.
+fn option_position(arguments: &[Bytes], option: &str) -> Option<usize> {
     let mut at = 1;
-    while let Some(name) = arguments.get(at) {
-        at += match &keyword(name)[..] {
+    loop {
+        at += match &keyword(arguments.get(at)?)[..] {
+            name if name == option.as_bytes() => return Some(at),
             b"noack" => 1,
             b"block" | b"count" => 2,
+            b"claim" if is(&arguments[0], "xreadgroup") => 2,
             b"group" => 3,
-            b"streams" => return (at + 1..).take((arguments.len() - at - 1) / 2).collect(),
-            _ => break,
+            _ => return None,
         };
     }
-    Vec::new()
+}
+
+impl Context<'_> {
+    /// For a blocked XREADGROUP with CLAIM: zero if it must be tried again, or else the time after
+    /// which to ask again. The only errors are `Store` and `Corrupt`.
+    #[doc(hidden)]
+    pub fn claimable_in(&mut self, command: &[Bytes]) -> Result<Duration> {
+        match Read::parse(self, command).and_then(|read| read.millis_until_claim(self)) {
+            Ok(millis) => Ok(Duration::from_millis(millis)),
+            Err(error @ (Error::Store | Error::Corrupt(_))) => Err(error),
+            // The try returns it to the client.
+            Err(_) => Ok(Duration::ZERO),
+        }
+    }
 }
 
 /// Whether one of the ids of an XREAD is `+`.
@@ -127,6 +172,8 @@ struct Read<'a> {
     count: usize,
     /// The value of BLOCK. Zero is no limit.
     timeout: Option<Duration>,
+    /// The value of CLAIM.
+    idle_millis_min: Option<u64>,
     skips_pending: bool,
     keys: &'a [Bytes],
     ids: &'a [Bytes],
@@ -153,6 +200,12 @@ impl<'a> Read<'a> {
                 }
                 (b"count", [count, tail @ ..]) => {
                     (read.count, rest) = (count_or_all(integer(count)?), tail);
+                }
+                (b"claim", [millis, tail @ ..]) if context.has_features(COSTS_FEATURES) => {
+                    if !needs_group {
+                        return misplaced("CLAIM");
+                    }
+                    (read.idle_millis_min, rest) = (Some(idle_millis(millis)?), tail);
                 }
                 (b"group", [_, _, ..]) if !needs_group => return misplaced("GROUP"),
                 (b"noack", _) if !needs_group => return misplaced("NOACK"),
@@ -234,6 +287,7 @@ impl<'a> Read<'a> {
             sources.push((opened, after));
         }
         let (mut found, now) = (Vec::new(), context.unix_millis());
+        let mut idle_millis_min = self.idle_millis_min;
         for (index, ((stream, mut group), after)) in sources.into_iter().enumerate() {
             if index > 0 && context.effects.has_changed_data {
                 // The same key may be listed twice.
@@ -241,9 +295,11 @@ impl<'a> Read<'a> {
             }
             group.join(context, &stream, name)?;
             let entries = if after == StreamId::MAX {
-                Some(self.deliver_new(context, &stream, &mut group, name)?)
+                Some(self.deliver(context, &stream, &mut group, name, idle_millis_min)?)
                     .filter(|entries| !entries.is_empty())
             } else {
+                // As in Redis, CLAIM also has no effect on the streams behind this one.
+                idle_millis_min = None;
                 Some(self.deliver_again(context, &stream, &mut group, name, after)?)
             };
             let consumer = group.consumer(context, name)?;
@@ -257,17 +313,56 @@ impl<'a> Read<'a> {
         Ok(found)
     }
 
+    fn millis_until_claim(&self, context: &mut Context<'_>) -> Result<u64> {
+        let ((name, _), millis_min) = self
+            .group
+            .zip(self.idle_millis_min)
+            .ok_or(Error::syntax())?;
+        let mut millis = CLAIM_CHECK_MILLIS;
+        for key in self.keys {
+            let (stream, mut group) = Group::with_stream(context, key, name, "")?;
+            let soon = millis_min.saturating_sub(millis);
+            if let Some(first) = group
+                .idle_index(context)?
+                .idle_entries(context, &stream, soon, 1)?
+                .pop()
+            {
+                millis = millis_min.saturating_sub(first.idle_millis);
+            }
+        }
+        Ok(millis)
+    }
+
+    /// Serves the id `>`. With CLAIM, idle entries come before new ones.
+    fn deliver(
+        &self,
+        context: &mut Context<'_>,
+        stream: &Stream,
+        group: &mut Group,
+        name: &Bytes,
+        idle_millis_min: Option<u64>,
+    ) -> Result<Vec<Reply>> {
+        let Some(millis_min) = idle_millis_min else {
+            return self.deliver_new(context, stream, group, name, self.count);
+        };
+        let mut entries = claim_idle(context, stream, group, name, millis_min, self.count)?;
+        let new = self.deliver_new(context, stream, group, name, self.count - entries.len())?;
+        entries.extend(new.into_iter().map(|entry| with_history(entry, 0, 0)));
+        Ok(entries)
+    }
+
     fn deliver_new(
         &self,
         context: &mut Context<'_>,
         stream: &Stream,
         group: &mut Group,
         name: &Bytes,
+        count: usize,
     ) -> Result<Vec<Reply>> {
         let (mut entries, at) = (Vec::new(), context.unix_millis());
         let (ids, mut page) = (group.last_id.above(), Vec::new());
         let rows = stream.entries.scan(context, ids, Direction::Forward);
-        for row in rows.take(self.count) {
+        for row in rows.take(count) {
             page.push(row?);
             if !self.skips_pending {
                 context.require(page.len() as u64, WRITE_WORK)?;
@@ -329,6 +424,13 @@ impl<'a> Read<'a> {
         }
         Ok(entries)
     }
+}
+
+fn idle_millis(text: &[u8]) -> Result<u64> {
+    let millis = parse_integer(text).ok_or(Error::of(
+        "ERR min-idle-time is not an integer or out of range",
+    ))?;
+    u64::try_from(millis).map_err(|_| Error::of("ERR min-idle-time must be a positive integer"))
 }
 
 fn timeout(context: &Context<'_>, millis: &[u8]) -> Result<Duration> {

@@ -1,7 +1,7 @@
 //! Random stream commands against the recorded replies of redis-server.
 
 use crate::testing::{Random, assert_as_recorded, assert_as_recorded_at};
-use crate::{RELEASE_0_3_FEATURES, Reply};
+use crate::{COSTS_FEATURES, RELEASE_0_3_FEATURES, Reply};
 
 /// `@N` stands for the number of the line divided by eight, less N, so that ids keep growing.
 const WORDS: &[(&str, &[&str])] = &[
@@ -152,6 +152,34 @@ fn random_commands_reply_as_redis() {
 fn newer_commands_reply_as_redis_8_8() {
     let lines = lines(&mut Random::new(4), NEWER_TEMPLATES, 6_000);
     assert_as_recorded("stream-8-8", &lines, normalize);
+}
+
+#[test]
+fn reads_with_claim_reply_as_redis_8_8() {
+    let templates = [
+        "xadd K @0-* f 1|2|3",
+        "xadd K @0-* f v",
+        "xgroup create K G 0 mkstream",
+        "xclaim K G C 0 ID time PAST retrycount 1|4 justid",
+        "xclaim K G C 0 ID time PAST retrycount 2 force",
+        "xclaim K G C 0 ID time PAST retrycount 3 force",
+        "xreadgroup group G C COUNT claim 5000000 noack||| streams K >",
+        "xreadgroup claim 5000000|x|-1| group G C COUNT streams K K >|0 >",
+        "xread claim 1| streams K 0",
+        "xack K G ID",
+        "xdel K ID",
+        "xpending K G - + 99",
+        "xinfo consumers K G",
+        "xlen|SELDOM",
+    ];
+    // The times differ, because versions of Redis order equal ones differently.
+    let lines = lines(&mut Random::new(5), &templates, 2_000)
+        .into_iter()
+        .zip(1..);
+    let with_time =
+        |(line, at): (String, u64)| line.replace("PAST", &(at * 7_919 % 10_007).to_string());
+    let lines: Vec<_> = lines.map(with_time).collect();
+    assert_as_recorded_at(COSTS_FEATURES, "stream-claim", &lines, normalize);
 }
 
 #[test]

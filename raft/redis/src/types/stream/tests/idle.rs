@@ -1,0 +1,116 @@
+//! XREADGROUP with CLAIM: times, costs, the index and the feature version.
+
+use super::*;
+use crate::acl::Rights;
+use crate::shard::SlotCheck;
+use crate::{COSTS_FEATURES, Request};
+
+const CLAIM: &str = "xreadgroup group g d count 1 block 0 claim 500 streams s >";
+
+fn pending(count: usize) -> Server {
+    let mut server = server_with(count);
+    server.run("xreadgroup group g c streams s >");
+    assert!(server.outcome(CLAIM).blocked.is_some());
+    server
+}
+
+#[track_caller]
+fn assert_claims(server: &mut Server, id: u64, idle_millis: u64, count: i64) {
+    let reply = server.run(CLAIM);
+    let end = format!(" {id}-0 *2 $1 f $1 v :{idle_millis} :{count}");
+    assert!(reply.ends_with(&end), "{reply}");
+}
+
+#[track_caller]
+fn assert_delay(server: &mut Server, millis: u128) {
+    server.prepare(|context| {
+        assert_eq!(context.claimable_in(&split(CLAIM))?.as_millis(), millis);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_waiter_learns_when_an_entry_becomes_idle() {
+    let mut server = pending(2);
+    server.run("xdel s 1");
+    for (passed, delay) in [(0, 100), (430, 70), (69, 1)] {
+        server.pass_millis(passed);
+        assert_delay(&mut server, delay);
+        let outcome = server.outcome(CLAIM);
+        assert!(outcome.blocked.is_some() && !outcome.needs_log);
+    }
+    server.pass_millis(1);
+    assert_delay(&mut server, 0);
+    assert_claims(&mut server, 2, 500, 1);
+    assert_delay(&mut server, 100);
+    server.run("xnack s g fatal ids 1 2");
+    assert_delay(&mut server, 0);
+    assert_claims(&mut server, 2, 1_800_000_000_500, i64::MAX);
+    server.run("del s");
+    assert_delay(&mut server, 0);
+}
+
+#[test]
+fn a_claim_reads_few_of_many_pending_entries_also_in_a_copy() {
+    let mut server = pending(1_100);
+    assert!(cost(&mut server, CLAIM).0 < 8);
+    server.check_lines("rename s t => +OK\nrename t s => +OK");
+    server.run("xclaim s g c 0 700 idle 600 justid");
+    assert_claims(&mut server, 700, 600, 1);
+    assert!(server.cost.0 < 16, "{:?}", server.cost);
+    server.check("xgroup delconsumer s g c", ":1099");
+    // The record, the group, one consumer and its pending entry in two lists.
+    assert_eq!(server.store.rows.len(), 1_100 + 5);
+    server.pass_millis(501);
+    assert_claims(&mut server, 700, 501, 2);
+}
+
+#[test]
+fn the_index_has_the_documented_format() {
+    let key = [1_800_000_000_000, 1, 0].map(u64::to_be_bytes);
+    let tree = [b"\x01\0\0\0\0\x01\0\x1a\0\x18", key.as_flattened()].concat();
+    let rows = pending(1).store.rows;
+    assert!(
+        rows.iter()
+            .any(|(key, value)| key.ends_with(b"\x07g") && value.ends_with(&tree))
+    );
+}
+
+#[test]
+fn below_its_feature_version_it_is_a_syntax_error_whatever_its_keys() {
+    let plain = "xreadgroup group g c claim 1 streams a b > >";
+    let needed = |line| {
+        table::resolve(&split(line))
+            .unwrap()
+            .needed_features(&split(line))
+    };
+    assert_eq!(needed(plain), COSTS_FEATURES);
+    assert_eq!(needed("xreadgroup group claim claim streams claim >"), 0);
+    let script = format!("eval 'return redis.call(unpack(ARGV))' 0 {plain}");
+    let mut rights = Rights::none("u");
+    rights.apply(b"+@all").unwrap();
+    for line in [plain, &format!("kelp.once id {plain}"), &script] {
+        for (rights, refusal) in [(Some(&rights), "permissions"), (None, "CROSSSLOT")] {
+            for (features, text) in [
+                (COSTS_FEATURES - 1, "syntax error"),
+                (COSTS_FEATURES, refusal),
+            ] {
+                let (mut server, slots) = (
+                    Server {
+                        features,
+                        ..Server::new()
+                    },
+                    SlotCheck::new(true),
+                );
+                let request = Request::command(split(line), server.version);
+                let outcome = server.with(|context| {
+                    context
+                        .with_slot_check(Some(&slots))
+                        .execute_as(&request, rights)
+                });
+                let reply = format!("{:?}", outcome.reply);
+                assert!(reply.contains(text), "{line}: {reply}");
+            }
+        }
+    }
+}
