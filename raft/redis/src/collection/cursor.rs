@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::Collection;
 use super::members::{HASH_END, hash_of};
 use crate::arguments::{integer, keyword, next};
-use crate::{Context, Error, Glob, Kind, RELEASE_0_3_FEATURES, Reply, Result, Row};
+use crate::{COSTS_FEATURES, Context, Error, Glob, Kind, RELEASE_0_3_FEATURES, Reply, Result, Row};
 
 /// The members that a page visits without COUNT, as in Redis.
 const COUNT_DEFAULT: u64 = 10;
@@ -48,7 +48,10 @@ pub(crate) fn scan(
     let pattern = pattern
         .filter(|text| *text != "*")
         .map(|text| Glob::new(text));
-    let (cursor, rows) = page(context, &collection, cursor, count)?;
+    let (cursor, rows) = match only_page(context, &collection, cursor, count)? {
+        Some(rows) => (0, rows),
+        None => page(context, &collection, cursor, count)?,
+    };
     let mut items = Vec::new();
     for (name, value) in rows {
         if pattern
@@ -62,6 +65,34 @@ pub(crate) fn scan(
         }
     }
     Ok(reply(cursor, items))
+}
+
+/// All members of a sorted set, if they fit the first page. They come from its tree, because the rows
+/// of its names lie among the tombstones of all that it once had.
+fn only_page(
+    context: &Context<'_>,
+    set: &Collection,
+    cursor: u64,
+    count: u64,
+) -> Result<Option<Vec<Row>>> {
+    if set.kind != Kind::SortedSet
+        || cursor != 0
+        || set.count > count.max(context.environment.inline_count_max as u64)
+        || set.whole_tree().is_none()
+        || !context.has_features(COSTS_FEATURES)
+    {
+        return Ok(None);
+    }
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    for row in set.members(context) {
+        let row = row?;
+        bytes += row.0.len() + row.1.len();
+        if bytes > PAGE_BYTES_MAX {
+            return Ok(None);
+        }
+        rows.push(row);
+    }
+    Ok(Some(rows))
 }
 
 /// The next cursor and the members before it. Members with equal cursors share a page.

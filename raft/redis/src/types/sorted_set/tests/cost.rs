@@ -102,3 +102,17 @@ fn ten_million_members_cost_few_rows_without_pages() {
         ],
     );
 }
+
+#[test]
+fn a_scan_of_one_page_reads_no_row_of_a_name() {
+    let mut server = Server::filled("zadd z", "# m#", 300);
+    server.check_start("zscan z 0 count 300", "*2 $1 0 *600 $2 m0 $1 0 $2 m1");
+    assert!(server.cost.0 < 10, "{:?}", server.cost);
+    assert!(server.run("zscan z 0 count 299").contains(" *598 "));
+    server.run("zremrangebyrank z 100 -1");
+    server.check_start("zscan z 0", "*2 $1 0 *200 ");
+    assert!(server.cost.0 < 5, "{:?}", server.cost);
+    server.features = crate::COSTS_FEATURES - 1;
+    server.run("zscan z 0 count 300");
+    assert_eq!(server.cost.0, 101);
+}
