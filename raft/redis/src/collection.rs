@@ -5,7 +5,7 @@
 //! it was empty. The id is the revision at which it moved to rows, so rows that a blind SET left
 //! behind never belong to a later collection.
 //!
-//! The rows of a hash, set or sorted set may be *pages*, which hold many elements each (`paging`).
+//! The rows of any type but a stream may be *pages*, which hold many elements each (`paging`).
 
 pub(crate) mod copy;
 pub(crate) mod cursor;

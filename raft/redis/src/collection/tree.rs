@@ -9,6 +9,7 @@ mod cursor;
 mod detached;
 mod edit;
 mod page;
+mod search;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,8 @@ use page::{BAD_PAGE, Page, encode_number};
 pub(crate) const PAGES: u8 = 10;
 
 /// Distinct keys with values, in order. Changes take effect when the collection is saved.
+///
+/// The tree of a list has empty keys instead, and is used only by rank.
 ///
 /// Invariants:
 /// - A link leads to a page of the next lower level, and has the count of the entries below it.

@@ -1,6 +1,7 @@
-//! The list commands. `sequence` hides the two layouts from them, and `pop` has those that may block.
+//! The list commands. `sequence` hides the layouts from them, and `pop` has those that may block.
 
 mod holes;
+mod pages;
 mod pop;
 mod rows;
 mod sequence;
@@ -196,6 +197,7 @@ fn linsert(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let Some(pivot) = pivots.first() else {
         return Ok(Reply::Integer(-1));
     };
+    list.move_to_pages_if_searched(context, pivot.index + 1)?;
     list.insert(context, pivot.index + offset, arguments[4].clone())?;
     let count = list.count();
     list.save(context, "linsert")?;
@@ -206,6 +208,14 @@ fn lrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (from, count) = End::of_sign(integer(&arguments[2])?);
     let mut list = List::open(context, &arguments[1])?;
     let mut found = list.find(context, &arguments[3], from, limit(count), u64::MAX)?;
+    if let Some(last) = found.last() {
+        let compared_count = if found.len() as u64 == count {
+            from.distance(&(0..list.count()), last.index) + 1
+        } else {
+            list.count()
+        };
+        list.move_to_pages_if_searched(context, compared_count)?;
+    }
     if from == End::Tail {
         found.reverse();
     }

@@ -12,6 +12,8 @@ use crate::{Context, Result, Row};
 enum Edit<'a> {
     /// Adds or replaces the first entry, and those after it that belong to the same leaf and fit.
     Put(&'a [Entry<'a>]),
+    /// Adds the first entry at a rank, and behind it those that fit the leaf.
+    Insert(u64, &'a [Entry<'a>]),
     Remove(&'a [u8]),
     /// Removes the entries of one leaf that have these ranks.
     RemoveRanks(Range<u64>),
@@ -22,7 +24,7 @@ enum Edit<'a> {
 /// What an edit has done.
 #[derive(Default)]
 struct Report {
-    /// The entries of a `Put` that were used.
+    /// The entries of a `Put` or an `Insert` that were used.
     used_count: usize,
     /// By how much the number of entries has changed.
     growth: i64,
@@ -57,6 +59,22 @@ impl Tree {
     ) -> Result<()> {
         while !entries.is_empty() {
             entries = &entries[self.edit(context, Edit::Put(entries))?.used_count..];
+        }
+        Ok(())
+    }
+
+    /// Adds entries with empty keys, so that the first has `rank`. That is at most the count.
+    pub(crate) fn insert_at(
+        &mut self,
+        context: &mut Context<'_>,
+        rank: u64,
+        entries: &[Entry<'_>],
+    ) -> Result<()> {
+        let mut done = 0;
+        while done < entries.len() {
+            done += self
+                .edit(context, Edit::Insert(rank + done as u64, &entries[done..]))?
+                .used_count;
         }
         Ok(())
     }
@@ -254,6 +272,12 @@ impl Edit<'_> {
                 }
                 Ok(index)
             }
+            Self::Insert(0, _) => Ok(0),
+            Self::Insert(rank, _) => {
+                let (index, before) = page.link_index_at(*rank - 1)?;
+                *rank = before + 1;
+                Ok(index)
+            }
             Self::Remove(key) => page.link_index(key),
             Self::RemoveRanks(ranks) | Self::DetachRanks(ranks) => {
                 let (index, start) = page.link_index_at(ranks.start)?;
@@ -273,6 +297,17 @@ fn edit_leaf(
 ) -> Result<Option<Page>> {
     let indexes = match edit {
         Edit::Put(entries) => return put_into_leaf(leaf, entries, is_last, bytes_max, report),
+        Edit::Insert(rank, entries) => {
+            let index = usize::try_from(*rank).map_err(|_| BAD_PAGE)?;
+            let (mut count, mut bytes) = (1, leaf.bytes().len() + Page::bytes_of(entries[0]));
+            while count < entries.len() && bytes <= bytes_max {
+                bytes += Page::bytes_of(entries[count]);
+                count += 1;
+            }
+            (report.used_count, report.growth) = (count, (count as u64).cast_signed());
+            report.has_appended = is_last && index == leaf.entry_count();
+            return leaf.spliced(index..index, &entries[..count]).map(Some);
+        }
         Edit::Remove(key) => match leaf.search(key)? {
             (index, true) => {
                 report.old_value = Some(leaf.value(index)?);
@@ -364,7 +399,7 @@ fn split(context: &Context<'_>, page: &Page, report: &Report) -> Result<Option<H
     };
     let cut = cut.clamp(count_min, count - count_min);
     let mut separator = page.entry(cut)?.0;
-    if page.is_leaf() {
+    if page.is_leaf() && !separator.is_empty() {
         let lower = page.entry(cut - 1)?.0;
         let shared = (lower.iter().zip(separator)).take_while(|(one, other)| one == other);
         separator = separator.get(..=shared.count()).ok_or(BAD_PAGE)?;

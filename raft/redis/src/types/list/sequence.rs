@@ -1,11 +1,12 @@
-//! A list in either layout. An *index* counts elements from the head, starting at 0.
+//! A list in any layout. An *index* counts elements from the head, starting at 0.
 //!
-//! Inline elements are handled here, and `rows` handles a list in rows.
+//! Inline elements are handled here; `rows` and `pages` handle the other layouts.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use bytes::{Buf, Bytes};
 
+use super::pages;
 use super::rows::ELEMENTS;
 use crate::arguments::keyword;
 use crate::collection::Collection;
@@ -21,13 +22,13 @@ pub(super) const FIRST_POSITION: u64 = 1 << 63;
 
 /// An open list. An absent key is an empty list.
 ///
-/// Invariants, while it is in rows:
+/// Invariants, while it is in rows and has no pages:
 /// - All rows are within `positions`, whose first and last position hold elements.
 /// - Exactly the other positions without an element are marked as holes.
 pub(super) struct List {
     pub(super) collection: Collection,
     pub(super) positions: Range<u64>,
-    /// The length of the longest element that was ever written as a row.
+    /// The length of the longest element that was ever written to a row or page.
     pub(super) element_bytes_max: u64,
 }
 
@@ -59,6 +60,9 @@ impl List {
     }
 
     pub(super) fn into_collection(mut self) -> Collection {
+        if self.is_paged() {
+            self.positions = FIRST_POSITION..FIRST_POSITION + self.count();
+        }
         if !self.collection.is_inline() {
             let fields = [
                 self.positions.start,
@@ -91,6 +95,9 @@ impl List {
             return Ok(Vec::new());
         }
         context.charge(ROW_WORK.saturating_mul(indexes.end - indexes.start))?;
+        if let Some(tree) = self.collection.tree() {
+            return pages::read(context, tree, indexes);
+        }
         if !self.collection.is_inline() {
             return self.read_rows(context, indexes);
         }
@@ -100,6 +107,7 @@ impl List {
     }
 
     /// Up to `found_max` occurrences of `value` within `compared_max` elements from an end.
+    /// Neither limit is zero.
     pub(super) fn find(
         &self,
         context: &Context<'_>,
@@ -108,6 +116,27 @@ impl List {
         found_max: u64,
         compared_max: u64,
     ) -> Result<Vec<Occurrence>> {
+        let (mut found, mut distance) = (Vec::new(), 0);
+        let distance_end = self.count().min(compared_max);
+        let mut compare = |position: u64, item: &[u8]| {
+            if item == value {
+                let index = from.at(&(0..self.count()), distance);
+                found.push(Occurrence { index, position });
+            }
+            distance += 1;
+            if distance == distance_end || found.len() as u64 == found_max {
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        };
+        if self.is_empty() {
+            return Ok(Vec::new());
+        }
+        if let Some(tree) = self.collection.tree() {
+            tree.visit_values(context, from.inward(), |item| compare(0, item))?;
+            context.charge(ROW_WORK * found.len() as u64)?;
+            return Ok(found);
+        }
         let items = if self.collection.is_inline() {
             let inline = &self.collection.inline;
             let items: Vec<_> = (0..).zip(inline.elements()).collect();
@@ -116,17 +145,10 @@ impl List {
         } else {
             self.scan(context, ELEMENTS, &self.positions, from.inward())
         };
-        let mut found = Vec::new();
-        for (distance, item) in (0..self.count().min(compared_max)).zip(items) {
+        for item in items {
             let (position, item) = item?;
-            if item == value {
-                found.push(Occurrence {
-                    index: from.at(&(0..self.count()), distance),
-                    position,
-                });
-                if found.len() as u64 == found_max {
-                    break;
-                }
+            if compare(position, &item).is_break() {
+                break;
             }
         }
         Ok(found)
@@ -140,6 +162,7 @@ impl List {
     ) -> Result<()> {
         let mut items = items.into_iter();
         super::require_pushes(context, items.size_hint().0)?;
+        self.leave_pages_unless_fitting(context, items.size_hint().0 as u64)?;
         items.try_for_each(|item| {
             let index = if end == End::Head { 0 } else { self.count() };
             self.insert(context, index, item)
@@ -153,6 +176,9 @@ impl List {
         index: u64,
         item: Bytes,
     ) -> Result<()> {
+        if self.is_paged() && self.try_insert_paged(context, index, &item)? {
+            return Ok(());
+        }
         if self.collection.is_inline() {
             self.collection.inline.insert(slot(index), (&item, &[]));
         } else {
@@ -168,6 +194,9 @@ impl List {
         if self.collection.is_inline() {
             self.collection.inline.replace(slot(index), (&item, &[]));
             return self.move_to_rows_if_overfull(context);
+        }
+        if self.is_paged() && self.try_insert_paged(context, index + 1, &item)? {
+            return self.remove_paged(context, index..index + 1);
         }
         let position = self.position_of(context, index)?;
         self.put_row(context, position, item)
@@ -191,6 +220,9 @@ impl List {
 
     /// Removes `count` elements, which exist, without reading them.
     pub(super) fn trim(&mut self, context: &mut Context<'_>, end: End, count: u64) -> Result<()> {
+        if self.is_paged() {
+            return self.remove_paged(context, end.split(&(0..self.count()), count).0);
+        }
         if self.collection.is_inline() {
             let (removed, _) = end.split(&(0..self.count()), count);
             self.collection
@@ -205,6 +237,14 @@ impl List {
 
     /// Removes elements, given in ascending order.
     pub(super) fn remove(&mut self, context: &mut Context<'_>, found: &[Occurrence]) -> Result<()> {
+        if self.is_paged() {
+            let mut runs = found
+                .chunk_by(|one, next| one.index + 1 == next.index)
+                .rev();
+            return runs.try_for_each(|run| {
+                self.remove_paged(context, run[0].index..run[0].index + run.len() as u64)
+            });
+        }
         if !self.collection.is_inline() {
             return self.remove_rows(context, found);
         }
@@ -233,6 +273,7 @@ fn slot(index: u64) -> usize {
 /// An element that a search found.
 pub(super) struct Occurrence {
     pub(super) index: u64,
+    /// Only for a list in rows without pages.
     pub(super) position: u64,
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::sequence::FIRST_POSITION;
 use super::*;
 use crate::testing::{Random, Server, assert_as_recorded, split};
-use crate::{Deadline, Event, Kind};
+use crate::{COSTS_FEATURES, Deadline, Event, Kind};
 
 static KEY: Bytes = Bytes::from_static(b"k");
 
@@ -82,8 +82,34 @@ fn replies_equal_those_of_redis() {
 
 #[test]
 fn long_list_with_holes_agrees_with_a_vector() {
-    let (mut server, mut random, mut model) = (Server::new(), Random::new(2), Vec::<Bytes>::new());
-    for step in 0..300 {
+    agrees_with_a_vector(
+        Server {
+            features: COSTS_FEATURES - 1,
+            ..Server::new()
+        },
+        300,
+    );
+}
+
+#[test]
+fn list_that_enters_and_leaves_pages_agrees_with_a_vector() {
+    // Its pages hold 3,071 elements.
+    let changes = agrees_with_a_vector(Server::with_inline_count_max(3), 80);
+    assert!(
+        changes >= 3,
+        "it enters pages, leaves them and enters again"
+    );
+}
+
+fn is_paged(server: &mut Server) -> bool {
+    server.work(|context| Ok(Reply::count(List::open(context, &KEY)?.is_paged())))
+        == Reply::Integer(1)
+}
+
+/// Returns how often the layout has changed.
+fn agrees_with_a_vector(mut server: Server, step_count: usize) -> usize {
+    let (mut random, mut model, mut changes) = (Random::new(2), Vec::<Bytes>::new(), 0);
+    for step in 0..step_count {
         while model.len() < 2_500 {
             let (end, value) = (random.pick(&[End::Head, End::Tail]), random.below(400));
             let spread = random.pick(&[1, 30, 400]);
@@ -118,6 +144,7 @@ fn long_list_with_holes_agrees_with_a_vector() {
             }
         };
         server.run(&line);
+        changes += usize::from(is_paged(&mut server) == (changes % 2 == 0));
         for length in [1, 2, 5, if step % 10 == 0 { 9_000 } else { 50 }] {
             let start = random.below(model.len() + 1).saturating_sub(length);
             let found = server.outcome(&format!("lrange k {start} {}", start + length - 1));
@@ -129,6 +156,59 @@ fn long_list_with_holes_agrees_with_a_vector() {
     }
     server.run("ltrim k 1 0");
     assert!(server.store.rows.is_empty());
+    changes
+}
+
+#[test]
+fn writes_in_the_middle_read_pages_and_move_no_element() {
+    let mut server = Server::filled("rpush k", "#", 10_000);
+    server.check("linsert k before 127 x", ":10001");
+    assert!(!is_paged(&mut server));
+    server.check("linsert k before 5000 x", ":10002");
+    server.check_lines("rename k other => +OK\nrename other k => +OK");
+    for (line, reply) in [
+        ("linsert k after 6000 y", ":10003"),
+        ("lpos k y rank -1", ":6003"),
+        ("lrem k 0 x", ":2"),
+    ] {
+        server.check(line, reply);
+        assert!(
+            server.cost.0 < 100 && server.cost.1 < 8,
+            "{line}: {:?}",
+            server.cost
+        );
+    }
+}
+
+#[test]
+fn a_long_element_moves_a_list_back_to_rows() {
+    for (command, index, count) in [
+        ("lset k 7", 7, 300),
+        ("lpush k", 0, 301),
+        ("linsert k after 200", 201, 301),
+    ] {
+        for bytes in [4_096, 4_097] {
+            let (mut server, long) = (Server::filled("rpush k", "#", 301), "x".repeat(bytes));
+            server.check("lrem k 1 300", ":1");
+            server.call_with(command, long.clone());
+            assert_eq!(is_paged(&mut server), bytes == 4_096);
+            assert_eq!(server.bulk(&format!("lindex k {index}")), long);
+            assert_eq!(server.bulk("lindex k -1"), "299");
+            server.check_start("lpop k 999", &format!("*{count} "));
+            assert!(server.store.rows.is_empty());
+        }
+    }
+}
+
+#[test]
+fn pages_have_the_documented_format() {
+    let mut server = Server::with_inline_count_max(1);
+    server.run("rpush k a bb c");
+    server.run("lrem k 1 c");
+    let header = b"\x02\x02\0\x18\x80\0\0\0\0\0\0\0\x80\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x02";
+    let pages = b"\0\0\x02\0\0\0\0\x02\0\x03\0\x07\0\0a\0\0bb";
+    let rows: Vec<_> = server.store.rows.values().map(|row| &row[18..]).collect();
+    assert_eq!(rows, [[&header[..], pages].concat()]);
 }
 
 #[test]
