@@ -3,6 +3,7 @@
 //! A tree that has all members gives the one with a random rank. Among rows, taking the member after a random hash would favour those behind large gaps. A draw therefore
 //! chooses a window of hashes and a slot in it, and is repeated if that slot is empty. Each member
 //! lies in equally many windows. The window also bounds the tombstones that a draw passes.
+//! Many members are drawn with fewer scans, by taking every fourth member of each window.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use super::Collection;
 use super::members::{BAD_COUNT, HASH_END};
 use crate::arguments::{is, negatable};
 use crate::context::{ROW_WORK, SEEK_WORK};
-use crate::{Context, Direction, Error, Kind, Reply, Result, Row, Rows};
+use crate::{COSTS_FEATURES, Context, Direction, Error, Kind, Reply, Result, Row, Rows};
 
 /// The mean number of members in a window.
 const WINDOW_MEMBERS: u64 = 8;
@@ -24,6 +25,13 @@ const TRIES_MAX: u32 = 128;
 const CLUSTER_MEMBERS_MAX: u64 = 4_096;
 /// A draw costs about as much as scanning this many rows.
 const ROWS_PER_DRAW: u64 = 32;
+
+/// From this count on, a window gives several members. In a smaller sample it would show that
+/// neighbours come together.
+const SHARED_WINDOWS_COUNT_MIN: u64 = 16;
+/// One of so many members of such a window is taken. More would leave gaps after SPOP, which make
+/// later draws less fair.
+const WINDOW_STRIDE: u64 = 4;
 
 /// Runs `COMMAND key [count [option]]`. With the option, `show` makes the reply for a stored value.
 pub(crate) fn command(
@@ -71,12 +79,13 @@ pub(crate) fn distinct(
     if prefers_draws(collection, count) {
         context.require(count, SEEK_WORK)?;
         let (mut seen, mut rows) = (BTreeSet::new(), Vec::new());
+        let mut pool = draw_pool(context, collection, count)?;
         // Few draws repeat a member, unless the hashes are clustered or most fields have expired.
         for _ in 0..2 * count + u64::from(TRIES_MAX) {
             if rows.len() as u64 == count {
                 return Ok(rows);
             }
-            let row = draw(context, collection)?;
+            let row = draw(context, collection, &mut pool)?;
             if collection.is_live(context, &row)? && seen.insert(row.0.clone()) {
                 rows.push(row);
             }
@@ -105,12 +114,12 @@ fn repeating(context: &Context<'_>, collection: &Collection, count: u64) -> Resu
     context.charge(count.saturating_mul(2 * ROW_WORK))?;
     if prefers_draws(collection, count) {
         context.require(count, SEEK_WORK)?;
-        let mut rows = Vec::new();
+        let (mut rows, mut pool) = (Vec::new(), draw_pool(context, collection, count)?);
         for _ in 0..2 * count + u64::from(TRIES_MAX) {
             if rows.len() as u64 == count {
                 return Ok(rows);
             }
-            let row = draw(context, collection)?;
+            let row = draw(context, collection, &mut pool)?;
             if collection.is_live(context, &row)? {
                 rows.push(row);
             }
@@ -129,7 +138,31 @@ fn prefers_draws(collection: &Collection, count: u64) -> bool {
     !collection.is_inline() && count.saturating_mul(ROWS_PER_DRAW) < collection.count
 }
 
-fn draw(context: &Context<'_>, collection: &Collection) -> Result<Row> {
+/// About `count` random members, which may repeat, or none if single draws are better.
+fn draw_pool(context: &Context<'_>, collection: &Collection, count: u64) -> Result<Vec<Row>> {
+    let mut pool = Vec::new();
+    if count < SHARED_WINDOWS_COUNT_MIN
+        || collection.whole_tree().is_some()
+        || !context.has_features(COSTS_FEATURES)
+    {
+        return Ok(pool);
+    }
+    for _ in 0..count * WINDOW_STRIDE / WINDOW_MEMBERS {
+        let offset = context.random() % WINDOW_STRIDE;
+        for (slot, row) in (0..2 * WINDOW_SLOTS).zip(random_window(context, collection)) {
+            let row = row?;
+            if slot % WINDOW_STRIDE == offset {
+                pool.push(row);
+            }
+        }
+    }
+    Ok(pool)
+}
+
+fn draw(context: &Context<'_>, collection: &Collection, pool: &mut Vec<Row>) -> Result<Row> {
+    if !pool.is_empty() {
+        return Ok(pool.swap_remove(random_index(context, pool)?));
+    }
     if let Some(tree) = collection.whole_tree() {
         let rank = context
             .random()
@@ -143,16 +176,20 @@ fn draw(context: &Context<'_>, collection: &Collection) -> Result<Row> {
             Bytes::copy_from_slice(&value),
         ));
     }
-    let width = (HASH_END * WINDOW_MEMBERS).div_ceil(collection.count);
     for _ in 0..TRIES_MAX {
-        let end = context.random() % (HASH_END + width);
-        let window = collection.members_within(context, end.saturating_sub(width)..end);
+        let window = random_window(context, collection);
         if let Some(row) = row_at(window, context.random() % WINDOW_SLOTS)? {
             return Ok(row);
         }
     }
     let index = context.random() % collection.count.min(CLUSTER_MEMBERS_MAX);
     row_at(collection.members(context), index)?.ok_or(BAD_COUNT)
+}
+
+fn random_window<'a>(context: &'a Context<'a>, collection: &'a Collection) -> Rows<'a> {
+    let width = (HASH_END * WINDOW_MEMBERS).div_ceil(collection.count);
+    let end = context.random() % (HASH_END + width);
+    collection.members_within(context, end.saturating_sub(width)..end)
 }
 
 fn row_at(rows: Rows<'_>, index: u64) -> Result<Option<Row>> {

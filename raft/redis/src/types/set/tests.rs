@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
+use crate::COSTS_FEATURES;
 use crate::testing::{Random, Server, assert_as_recorded, sort_items};
 
 fn numbers(count: u16) -> Server {
@@ -77,6 +78,29 @@ fn random_members_are_uniform() {
         }
         let chi_square = hits.values().map(|hits| (hits - 50).pow(2)).sum::<i32>() / 50;
         assert!(chi_square < limit, "{count} of {size}: {chi_square}");
+    }
+}
+
+#[test]
+fn members_that_share_windows_are_uniform_and_take_half_the_reads() {
+    for line in ["srandmember s 20", "srandmember s -20"] {
+        let mut server = Server::with_inline_count_max(0).fill("sadd s", "#", 700);
+        let (mut hits, mut reads) = ([0_i32; 700], 0);
+        for _ in 0..1_050 {
+            for name in numbers_in(&mut server, line) {
+                hits[usize::try_from(name).unwrap()] += 1;
+            }
+            reads += server.cost.0;
+        }
+        // The 99.99th percentile, as above.
+        let chi_square = hits.iter().map(|hits| (hits - 30).pow(2)).sum::<i32>() / 30;
+        assert!(chi_square < 847, "{line}: {chi_square}");
+        server.features = COSTS_FEATURES - 1;
+        let single_reads = (0..50).map(|_| (server.run(line), server.cost.0).1);
+        assert!(
+            2 * reads / 1_050 < single_reads.sum::<usize>() / 50,
+            "{reads}"
+        );
     }
 }
 
