@@ -34,7 +34,7 @@ use held::Held;
 pub use effects::{Blocked, Outcome};
 pub use environment::Environment;
 pub use held::HELD_BYTES_MAX;
-pub(crate) use pages::PAGED_COUNT_MAX;
+pub(crate) use pages::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this

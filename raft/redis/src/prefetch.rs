@@ -8,7 +8,7 @@ use std::ops::Range;
 use crate::collection::Collection;
 use crate::collection::members::{MEMBERS, key_of};
 use crate::command::{Command, Group};
-use crate::context::PAGED_COUNT_MAX;
+use crate::context::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
 use crate::layout::{RECORD, StackKey, take_varint};
 use crate::table::{Flag, Keys};
 use crate::{Kind, Store, Value};
@@ -111,7 +111,12 @@ fn prefix_of_member_rows(store: &dyn Store, database: u8, key: &[u8]) -> Option<
     let record = store.get(&StackKey::of_record(database, key)).ok()??;
     let value = Value::decode(record).ok()?;
     let (prefix, count) = Collection::rows_of(database, key, &value).ok()??;
-    (value.kind == Kind::SortedSet || count > PAGED_COUNT_MAX).then_some(prefix)
+    let paged_count_max = match value.kind {
+        Kind::SortedSet => 0,
+        Kind::Set => PAGED_SET_FACTOR * PAGED_COUNT_MAX,
+        _ => PAGED_COUNT_MAX,
+    };
+    (count > paged_count_max).then_some(prefix)
 }
 
 /// At most one key for each target, in one buffer.

@@ -78,6 +78,8 @@ pub(crate) fn due_for(store: &dyn Store, prefix: &[u8]) -> Result<Option<Due>> {
     let (database, key, id) = owner_of(prefix).ok_or(Error::Corrupt("element key"))?;
     let mut overlay = Overlay::default();
     let context = Context::new(store, &mut overlay, Environment::new(0, 0), database);
+    // Only what is due at every feature version. Larger sets are converted by their writes.
+    let context = context.at_features(PAGES_FEATURES);
     let found = open_if_due(&context, &key)?.filter(|collection| collection.id == id);
     Ok(found.map(|collection| {
         if collection.has_detached() {
@@ -144,7 +146,9 @@ impl Collection {
     fn needs_conversion(&self, context: &Context<'_>) -> bool {
         match self.kind {
             _ if self.is_inline() => false,
-            Kind::Hash | Kind::Set => self.has_rows_to_convert(context.paged_count_max()),
+            Kind::Hash | Kind::Set => {
+                self.has_rows_to_convert(context.paged_count_max_of(self.kind))
+            }
             Kind::SortedSet => self.whole_tree().is_none(),
             Kind::String | Kind::List | Kind::Stream => false,
         }

@@ -42,7 +42,12 @@ impl Collection {
         }
         let key = key_of(name);
         if let Some(tree) = self.tree().filter(|_| self.has_entry_at(&key)) {
-            match tree.get(context, &key)? {
+            let work_before = context.work();
+            let found = tree.get(context, &key)?;
+            if context.has_large_trees(self.kind) {
+                context.charge_as_read(work_before, self.prefix.len() + key.len());
+            }
+            match found {
                 Some(value) if value == IN_ROW => {}
                 found => return Ok(found),
             }
@@ -100,7 +105,9 @@ impl Collection {
         }
         let moved = self.move_to_rows(context);
         let expected_count = self.count.max(self.announced_count as u64);
-        if context.has_features(PAGES_FEATURES) && expected_count <= context.paged_count_max() {
+        if context.has_features(PAGES_FEATURES)
+            && expected_count <= context.paged_count_max_of(self.kind)
+        {
             let entry = |(name, value): &Row| {
                 let key = Bytes::copy_from_slice(&key_of(name));
                 let value = self.entry_value(context, &key, name, value.clone())?;
@@ -131,8 +138,13 @@ impl Collection {
 
     /// Deletes the entry and the row of the member with this key. The caller updates the count.
     pub(crate) fn delete_member(&mut self, context: &mut Context<'_>, key: &[u8]) -> Result<()> {
-        if self.has_entry_at(key) && self.tree_mut().remove(context, key)? != IN_ROW {
-            return Ok(());
+        if self.has_entry_at(key) {
+            let work_before = context.work();
+            let old = self.tree_mut().remove(context, key)?;
+            self.limit_charge_of_edit(context, work_before, key);
+            if old != IN_ROW {
+                return Ok(());
+            }
         }
         context.delete(self.row_key(MEMBERS, key))
     }
@@ -250,11 +262,20 @@ impl Collection {
             return context.put(self.row_key(MEMBERS, &key), with_long_name(name, value));
         }
         let value = self.entry_value(context, &key, name, value)?;
+        let work_before = context.work();
         let old = self.tree_mut().replace(context, (&key, &value))?;
+        self.limit_charge_of_edit(context, work_before, &key);
         if old.is_some_and(|old| old == IN_ROW) && value != IN_ROW {
             context.delete(self.row_key(MEMBERS, &key))?;
         }
         Ok(())
+    }
+
+    #[inline]
+    fn limit_charge_of_edit(&self, context: &Context<'_>, work_before: u64, key: &[u8]) {
+        if context.has_large_trees(self.kind) {
+            context.charge_as_write(work_before, self.prefix.len() + key.len());
+        }
     }
 
     /// The value of a member's entry. If it needs a row too, that is written.

@@ -21,6 +21,8 @@ const ENTRY_VALUE_BYTES_MAX: usize = 256;
 pub(crate) const STEP_BYTES_MAX: usize = 1 << 20;
 /// A collection that is too large for pages moves this many members to rows for each new one.
 const MOVES_PER_NEW_MEMBER: u64 = 8;
+/// A set moves none once its request has used this part of the budget: all of them would exceed it.
+const SHED_BUDGET_DIVISOR: u64 = 8;
 /// The bytes of a score at the start of a sorted set's keys.
 const SCORE_BYTES: usize = 8;
 
@@ -253,10 +255,15 @@ impl Collection {
     pub(super) fn shed_entries(&mut self, context: &mut Context<'_>) -> Result<()> {
         let Some(tree) = self
             .tree()
-            .filter(|_| self.count > context.paged_count_max())
+            .filter(|_| self.count > context.paged_count_max_of(self.kind))
         else {
             return Ok(());
         };
+        if context.has_large_trees(self.kind)
+            && context.work() > context.environment.work_max / SHED_BUDGET_DIVISOR
+        {
+            return Ok(());
+        }
         let ranks = tree.count().saturating_sub(MOVES_PER_NEW_MEMBER)..tree.count();
         let mut rows = Vec::new();
         if !ranks.is_empty() {

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::Context;
 use super::environment::INLINE_COUNT_MAX;
-use super::rows::{NEW_BYTE_WORK, WRITE_WORK};
-use crate::Result;
+use super::rows::{NEW_BYTE_WORK, POINT_WORK, WRITE_WORK};
 use crate::overlay::Key;
+use crate::{COSTS_FEATURES, Kind, Result};
 
 /// The work of searching or copying a page, besides its bytes.
 const PAGE_WORK: u64 = 128;
@@ -21,6 +21,8 @@ const PAGE_BYTES_PER_INLINE_ELEMENT: usize = 8;
 const PAGED_ELEMENTS_PER_INLINE_ELEMENT: u64 = 512;
 /// [`Context::paged_count_max`] outside of tests.
 pub(crate) const PAGED_COUNT_MAX: u64 = INLINE_COUNT_MAX as u64 * PAGED_ELEMENTS_PER_INLINE_ELEMENT;
+/// A set has pages for so many times more members, because only a tree makes a fair draw cheap.
+pub(crate) const PAGED_SET_FACTOR: u64 = 16;
 /// A few short entries.
 const PAGE_BYTES_MIN: usize = 64;
 
@@ -32,10 +34,43 @@ impl Context<'_> {
         bytes.clamp(PAGE_BYTES_MIN, 1 << 10)
     }
 
-    /// The most fields of a hash or members of a set in pages: 65,536. Beyond that, few writes would
+    /// The most fields of a hash in pages: 65,536. Beyond that, few writes would
     /// share a page between two flushes, and each would be flushed as a whole page.
     pub(crate) fn paged_count_max(&self) -> u64 {
         (self.environment.inline_count_max as u64).saturating_mul(PAGED_ELEMENTS_PER_INLINE_ELEMENT)
+    }
+
+    /// Like `paged_count_max`, for a hash or a set.
+    pub(crate) fn paged_count_max_of(&self, kind: Kind) -> u64 {
+        let factor = if self.has_large_trees(kind) {
+            PAGED_SET_FACTOR
+        } else {
+            1
+        };
+        self.paged_count_max().saturating_mul(factor)
+    }
+
+    /// Whether this type stays in pages beyond `paged_count_max` (docs/adr/0082).
+    #[inline]
+    pub(crate) fn has_large_trees(&self, kind: Kind) -> bool {
+        kind == Kind::Set && self.has_features(COSTS_FEATURES)
+    }
+
+    /// Lowers the work since `work_before` to that of reading a row with `bytes`. So a request can
+    /// use as many members of a set in pages as of one in rows.
+    pub(crate) fn charge_as_read(&self, work_before: u64, bytes: usize) {
+        self.work
+            .update(|work| work.min(work_before + POINT_WORK + bytes as u64));
+    }
+
+    /// Like `charge_as_read`, for a write. The work still bounds the memory of the written pages.
+    pub(crate) fn charge_as_write(&self, work_before: u64, bytes: usize) {
+        let most = work_before + WRITE_WORK + (1 + NEW_BYTE_WORK) * bytes as u64;
+        let most = most.max(NEW_BYTE_WORK * self.overlay.written_bytes() as u64);
+        if self.work.get() > most {
+            self.work.set(most);
+            self.release_write(bytes);
+        }
     }
 
     /// A page, which may share a larger buffer of the store.

@@ -9,7 +9,7 @@ use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, SIZES_FEATURES, 
 /// The work of one scanned row or one element of a reply, besides its bytes.
 pub(crate) const ROW_WORK: u64 = 64;
 /// The work of a point read, besides its bytes.
-const POINT_WORK: u64 = 256;
+pub(super) const POINT_WORK: u64 = 256;
 /// The work of writing or deleting a row, besides its bytes: about two microseconds with the memtable.
 pub(crate) const WRITE_WORK: u64 = 1_024;
 /// The work of starting a scan or deleting a range.

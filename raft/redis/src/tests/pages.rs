@@ -191,6 +191,7 @@ fn writes_alone_convert_a_collection() {
 fn a_set_moves_to_rows_when_it_outgrows_pages_and_back_when_it_shrinks() {
     // Pages hold up to 512 members here.
     let mut server = Server::with_inline_count_max(1);
+    server.features = crate::COSTS_FEATURES - 1;
     let mut reference = old_server(1);
     let mut change = |server: &mut Server, command, numbers: std::ops::Range<usize>| {
         add_numbers(server, command, "m#", numbers.clone());

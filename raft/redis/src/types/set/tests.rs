@@ -126,6 +126,48 @@ fn drain(server: Server, writes_max: usize) -> usize {
 }
 
 #[test]
+fn a_set_above_the_limit_of_hashes_draws_from_pages_within_the_work_of_rows() {
+    let has_tree = |server: &mut Server| {
+        server.work(|context| {
+            Ok(Reply::count(
+                open(context, &"s".into())?.whole_tree().is_some(),
+            ))
+        }) == Reply::Integer(1)
+    };
+    // A hash has pages up to 512 fields here, and a set up to 8,192 members.
+    let [mut rows, mut pages] = [COSTS_FEATURES - 1, COSTS_FEATURES].map(|features| {
+        Server {
+            features,
+            ..Server::with_inline_count_max(1)
+        }
+        .fill("sadd s", "#", 1_000)
+    });
+    assert!(has_tree(&mut pages) && !has_tree(&mut rows));
+    let names = crate::testing::numbered("x#", 0..100).join(" ");
+    for command in ["sadd", "smismember", "srem"] {
+        let line = format!("{command} s {names}");
+        let [old, new] = [&mut rows, &mut pages].map(|server| server.outcome(&line));
+        assert_eq!(old.reply, new.reply);
+        assert!(new.work <= old.work, "{command}: {} {}", new.work, old.work);
+    }
+    rows.features = COSTS_FEATURES;
+    let mut popped: BTreeSet<_> = (0..70)
+        .flat_map(|_| numbers_in(&mut rows, "spop s"))
+        .collect();
+    assert!(has_tree(&mut rows));
+    popped.extend(numbers_in(&mut rows, "smembers s"));
+    assert!(popped.into_iter().eq(0..1_000));
+    pages = pages.fill("sadd s", "#", 8_192);
+    assert!(has_tree(&mut pages));
+    // Moving eight members to rows for each new one would take over a million units.
+    pages.environment.work_max = 400_000;
+    pages.check(&format!("sadd s {names}"), ":100");
+    assert!(!has_tree(&mut pages));
+    pages.environment.work_max = crate::WORK_MAX;
+    pages.check_start("smembers s", "*8292 ");
+}
+
+#[test]
 fn members_left_by_a_removing_scan_can_be_popped() {
     let mut server = Server::without_pages().fill("sadd s", "#", 4_000);
     let (mut seen, mut cursor) = (BTreeSet::new(), 0);
