@@ -124,6 +124,34 @@ impl Collection {
         Ok(moved)
     }
 
+    /// Writes distinct names as the pages of an empty set, each page once.
+    pub(crate) fn write_as_pages(
+        &mut self,
+        context: &mut Context<'_>,
+        names: &[Bytes],
+    ) -> Result<()> {
+        self.move_to_rows(context);
+        self.count = names.len() as u64;
+        let mut order: Vec<_> = names
+            .iter()
+            .map(|name| (hash_of(name), short_name(name), name))
+            .collect();
+        order.sort_unstable();
+        let (mut keys, mut parts) = (Vec::new(), Vec::with_capacity(names.len()));
+        for (hash, short, name) in order {
+            let start = keys.len();
+            keys.extend_from_slice(&hash_bytes(hash));
+            keys.extend_from_slice(&short);
+            let value = self.entry_value(context, &keys[start..], name, Bytes::new())?;
+            parts.push((start..keys.len(), value));
+        }
+        let entries: Vec<_> = parts
+            .iter()
+            .map(|(key, value)| (&keys[key.clone()], &value[..]))
+            .collect();
+        self.tree_mut().put(context, &entries)
+    }
+
     /// Removes a member that exists, in either layout.
     pub(crate) fn remove_member(&mut self, context: &mut Context<'_>, name: &[u8]) -> Result<()> {
         self.count = self.count.checked_sub(1).ok_or(BAD_COUNT)?;

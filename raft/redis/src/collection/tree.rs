@@ -20,6 +20,7 @@ use crate::{Context, Result};
 pub(crate) use cursor::{Cursor, Passed, ROW_KEY_BYTES};
 pub(crate) use page::Entry;
 use page::{BAD_PAGE, Page, encode_number};
+pub(crate) use search::Finger;
 
 /// The table of the pages.
 pub(crate) const PAGES: u8 = 10;

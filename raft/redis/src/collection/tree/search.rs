@@ -52,3 +52,35 @@ impl Tree {
         Ok(ControlFlow::Continue(()))
     }
 }
+
+/// Looks keys up, and keeps the last leaf. So ascending keys descend about once for each leaf.
+pub(crate) struct Finger<'a> {
+    tree: &'a Tree,
+    leaf: Page,
+}
+
+impl<'a> Finger<'a> {
+    pub(crate) fn new(tree: &'a Tree) -> Self {
+        Self {
+            tree,
+            leaf: Page::empty_leaf(),
+        }
+    }
+
+    /// It is charged at most like the read of a row.
+    pub(crate) fn contains(&mut self, context: &Context<'_>, key: &[u8]) -> Result<bool> {
+        let work_before = context.work();
+        context.charge(8 * COMPARISON_WORK + key.len() as u64)?;
+        let (index, is_found) = self.leaf.search(key)?;
+        if is_found || (1..self.leaf.entry_count()).contains(&index) {
+            return Ok(is_found);
+        }
+        let mut page = self.tree.root.clone();
+        while !page.is_leaf() {
+            page = self.tree.child(context, &page, page.link_index(key)?)?;
+        }
+        self.leaf = page;
+        context.charge_as_read(work_before, key.len());
+        Ok(self.leaf.search(key)?.1)
+    }
+}

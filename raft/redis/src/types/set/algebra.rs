@@ -1,16 +1,21 @@
 //! Unions, intersections and differences of sets. An absent key is an empty set.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use kelp_seams::ColdSort;
 
-use super::contents::{add_absent, sort_if_intset};
+use super::contents::{fill_distinct, sort_if_intset};
 use super::{open, read_all, reply_of};
 use crate::arguments::{at_least, is, next_many};
 use crate::collection::Collection;
+use crate::collection::members::key_of;
+use crate::collection::tree::Finger;
 use crate::context::ROW_WORK;
-use crate::{Context, Error, Kind, Reply, Result};
+use crate::{COSTS_FEATURES, Context, Error, Kind, Reply, Result};
+
+/// A difference probes a set in pages unless that takes more probes than this for each of its members.
+const PROBES_PER_MEMBER_MAX: u64 = 4;
 
 /// How sets or sorted sets are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,9 +43,7 @@ pub(super) fn store(
 ) -> Result<Reply> {
     let names = combine(context, &arguments[2..], operation)?;
     let mut target = Collection::replacing(context, &arguments[1], Kind::Set)?;
-    for name in &names {
-        add_absent(context, &mut target, name)?;
-    }
+    fill_distinct(context, &mut target, &names)?;
     target.save_result(context, event)
 }
 
@@ -81,6 +84,13 @@ fn open_all(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<Collection>
     keys.iter().map(charged).collect()
 }
 
+/// All large sets have the same order, so the members of one are found leaf by leaf in another.
+fn finger<'a>(context: &Context<'_>, set: &'a Collection) -> Option<Finger<'a>> {
+    set.whole_tree()
+        .filter(|_| context.has_features(COSTS_FEATURES))
+        .map(Finger::new)
+}
+
 /// Scans the smallest set, and stops after `limit` common members unless that is 0.
 fn intersection(
     context: &Context<'_>,
@@ -89,10 +99,18 @@ fn intersection(
 ) -> Result<Vec<Bytes>> {
     sets.cold_sort_by_key(|set| set.count);
     let mut names = Vec::new();
+    let mut others: Vec<_> = sets[1..]
+        .iter()
+        .map(|set| (set, finger(context, set)))
+        .collect();
     'members: for row in sets[0].members(context) {
         let name = row?.0;
-        for other in &sets[1..] {
-            if other.member(context, &name)?.is_none() {
+        for (other, finger) in &mut others {
+            let is_member = match finger {
+                Some(finger) => finger.contains(context, &key_of(&name))?,
+                None => other.member(context, &name)?.is_some(),
+            };
+            if !is_member {
                 continue 'members;
             }
         }
@@ -105,21 +123,41 @@ fn intersection(
 }
 
 fn union(context: &Context<'_>, sets: Vec<Collection>) -> Result<Vec<Bytes>> {
-    let (mut seen, mut names) = (BTreeSet::new(), Vec::new());
+    // Nothing iterates over it, so no result depends on its seed.
+    let (mut seen, mut names) = (HashSet::new(), Vec::new());
     for set in sets {
         context.charge(set.count.saturating_mul(2 * ROW_WORK))?;
         let members = read_all(context, &set)?.into_iter();
+        seen.reserve(members.len().saturating_sub(seen.len()));
         names.extend(members.filter(|name| seen.insert(name.clone())));
     }
     Ok(names)
 }
 
-/// Scans each set that is smaller than what remains of the first, and probes the others.
+/// Scans each set that is small beside what remains of the first, and probes the others.
 fn difference(context: &Context<'_>, mut sets: Vec<Collection>) -> Result<Vec<Bytes>> {
     let mut names = read_all(context, &sets.remove(0))?;
     context.charge(2 * ROW_WORK * names.len() as u64)?;
+    let mut rest = Vec::new();
+    for other in &sets {
+        match finger(context, other)
+            .filter(|_| other.count >= names.len() as u64 / PROBES_PER_MEMBER_MAX)
+        {
+            Some(mut finger) => {
+                for name in std::mem::take(&mut names) {
+                    if !finger.contains(context, &key_of(&name))? {
+                        names.push(name);
+                    }
+                }
+            }
+            None => rest.push(other),
+        }
+    }
+    if rest.is_empty() {
+        return Ok(names);
+    }
     let mut remaining: BTreeSet<_> = names.iter().cloned().collect();
-    for other in sets {
+    for other in rest {
         if other.count <= remaining.len() as u64 {
             for (name, _) in other.all_members(context)? {
                 remaining.remove(&name);

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use crate::collection::inline::Element;
 use crate::collection::members::MEMBERS;
 use crate::collection::{Collection, sample};
-use crate::context::WRITE_WORK;
+use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::layout::{put_varint, take_varint};
 use crate::number::parse_integer;
-use crate::{Context, PAGES_FEATURES, Result};
+use crate::{COSTS_FEATURES, Context, PAGES_FEATURES, Result};
 
 /// The values of a set's flags. They only grow.
 pub(super) const INTSET: u8 = 0;
@@ -50,11 +50,36 @@ pub(crate) fn fill(
         .try_for_each(|name| add(context, set, &name).map(drop))
 }
 
+/// Adds distinct members to an empty set. The caller saves.
+pub(super) fn fill_distinct(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    names: &[Bytes],
+) -> Result<()> {
+    let count = names.len() as u64;
+    let is_paged = count > LISTPACK_COUNT_MAX && count <= context.paged_count_max_of(set.kind);
+    if !is_paged || !context.has_features(COSTS_FEATURES) {
+        return names
+            .iter()
+            .try_for_each(|name| add_absent(context, set, name));
+    }
+    context.charge(
+        names
+            .iter()
+            .map(|name| 4 * ROW_WORK + name.len() as u64)
+            .sum(),
+    )?;
+    set.flags = if is_intset(names) { INTSET } else { HASHTABLE };
+    set.write_as_pages(context, names)
+}
+
+fn is_intset(names: &[Bytes]) -> bool {
+    names.len() as u64 <= INTSET_COUNT_MAX && names.iter().all(|name| parse_integer(name).is_some())
+}
+
 /// Sorts members that Redis would keep in ascending order.
 pub(super) fn sort_if_intset(names: &mut [Bytes]) {
-    if names.len() as u64 <= INTSET_COUNT_MAX
-        && names.iter().all(|name| parse_integer(name).is_some())
-    {
+    if is_intset(names) {
         names.sort_by_cached_key(|name| parse_integer(name));
     }
 }

@@ -198,3 +198,39 @@ fn a_small_operand_bounds_the_reads() {
     assert!(reply.contains("too many elements"));
     assert_eq!(server.cost, (1, 0));
 }
+
+#[test]
+fn large_sets_are_combined_page_by_page_with_the_same_results() {
+    let long = "n".repeat(5_000);
+    let mut new = numbers(3_000)
+        .fill("sadd t", "#0 #5", 1_000)
+        .fill("sadd u", "#1", 200);
+    new.run(&format!("sadd t {long}"));
+    let mut old = Server {
+        features: COSTS_FEATURES - 1,
+        ..new.clone()
+    };
+    for line in [
+        "sunionstore r s t u",
+        "sinterstore r s t",
+        "sinterstore r s u",
+        "sdiffstore r t u s",
+        "sdiffstore r s t",
+    ] {
+        let [before, after] = [&mut old, &mut new].map(|server| server.outcome(line));
+        assert_eq!(before.reply, after.reply);
+        assert!(
+            after.work < before.work && new.cost.0 < 300,
+            "{line}: {:?}",
+            new.cost
+        );
+        for read in [
+            "smembers r",
+            "object encoding r",
+            &format!("srem r 10 11 {long}"),
+        ] {
+            assert!(old.run(read) == new.run(read), "{line}");
+        }
+        new.assert_no_orphans();
+    }
+}
