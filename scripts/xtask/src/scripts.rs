@@ -39,6 +39,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),
         script("client-failover KELP [OPTIONS]", "Redis clients while their node is killed, frozen or cut off"),
         script("clocks [KELP]", "Times to live while the wall clocks jump"),
+        script("command-costs KELP [COMMAND...]", "The processor time of each data command, beside Valkey"),
         script("console [KELP] [OPTIONS]", "The console in a browser"),
         script("containers [IMAGE]", "The image and the Compose cluster"),
         script("crashes [SEEDS]", "A power loss at every sync of the storage engine"),

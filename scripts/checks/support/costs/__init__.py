@@ -1,0 +1,1 @@
+"""The cases and the data of `command-costs`."""
