@@ -12,8 +12,8 @@ use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::shard::Coverage;
 use kelp_raft::{
-    COMMAND_HEAD_BYTES_MAX, CommandIdentity, LogIndex, Operation, Raft, ReplyStatus, Revision,
-    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
+    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Raft, ReplyStatus,
+    Revision, StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
@@ -191,7 +191,21 @@ impl RedisContext {
         let is_pop = |command: &Vec<Bytes>| {
             table::resolve(command).is_ok_and(|spec| spec.has(table::Flag::Blocking))
         };
+        let settings = self.replica().raft.redis_settings().unwrap_or_default();
         let _permit = if call.request.commands.iter().all(is_pop) {
+            let cached = CachedRequest {
+                database: call.database,
+                request: &call.request,
+                seed,
+                rights: Some(&rights),
+                trial: Some((settings, self.replica().raft.slot_guard())),
+            };
+            // Its reply is not the final one, so it needs no reserved memory.
+            if let Ok(outcome) = view.execute_cached(cached, &mut Overlay::default())
+                && (outcome.needs_log || outcome.blocked.is_some())
+            {
+                return Ok(without_dropped_results(outcome));
+            }
             None
         } else {
             let time_max = self.outage.time_max(REPLY_TIME_MAX);
@@ -200,7 +214,6 @@ impl RedisContext {
                 Failure::overloaded("this node is busy with long scripts; not executed")
             })?)
         };
-        let settings = self.replica().raft.redis_settings().unwrap_or_default();
         let long_work_max = self.port.budget.plan().read_work_max();
         let metrics = Arc::clone(&self.metrics);
         let slot_guard = Arc::clone(self.replica().raft.slot_guard());

@@ -290,7 +290,7 @@ impl ProtocolSession for Session {
         let next_reply = parts.replies.slots.next_reply();
         self.runners.advance(parts);
         // Only now, because any step before may add to the group.
-        parts.lane.submit_group();
+        self.runners.log.end_pass(parts);
         self.messages.send(parts);
         if parts.replies.slots.next_reply() != next_reply && parts.replies.memory.output.is_empty()
         {

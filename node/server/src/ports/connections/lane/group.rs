@@ -154,7 +154,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Submits the group. Returns whether no request waits in the lane for its turn then.
-    pub(super) fn submit_earlier(&mut self) -> bool {
+    pub(crate) fn submit_earlier(&mut self) -> bool {
         self.held.is_empty() && self.submit_group()
     }
 

@@ -1,24 +1,37 @@
-//! The blocked commands of this node, by key and in order of arrival.
+//! The blocked commands of this node, by key and line, and in order of arrival.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::Change;
 use kelp_redis::Blocked;
 use kelp_seams::mutant;
 use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, timeout_at};
 
+use super::line::Line;
+use super::offers::{COUNT_MAX, Offer};
 use super::{Call, Client, Executed, Key, Permits};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
 
+/// How often a line with CLAIM is tried, because no change of its key shows that an entry is idle.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// At most one waiter per connection.
+///
+/// Invariant: a waiter has at most one command in flight, and stays until that has its outcome.
+/// Transcript: `blocking_offers`.
 #[derive(Default)]
 pub(crate) struct WaitQueues {
     state: Mutex<State>,
     has_changed: Notify,
+    /// Read for each write, without the lock.
+    has_any: AtomicBool,
 }
 
 pub(super) struct Waiter {
@@ -28,6 +41,27 @@ pub(super) struct Waiter {
     pub(super) blocked: Blocked,
     /// Set if its client is on another node.
     pub(super) permits: Option<Arc<Permits>>,
+    line: Line,
+    /// Set if a pop behind a push has got an error. Further ones could keep it from the dispatcher.
+    pub(super) has_failed: AtomicBool,
+}
+
+/// A line whose key has changed.
+#[derive(Clone)]
+pub(super) struct Changed {
+    pub(super) key: Key,
+    pub(super) line: Line,
+    /// The newest waiter then. A view that is taken next may be too old for later ones.
+    last_id: u64,
+}
+
+/// Why the command of a waiter is in flight.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Claim {
+    /// There is an element for it, so the next one goes to a later waiter.
+    Supplied,
+    /// It often comes back empty, so the next element is kept for it.
+    Guessed,
 }
 
 #[derive(Default)]
@@ -37,19 +71,20 @@ struct State {
     queues: BTreeMap<Key, Queue>,
     /// The keys whose queue has `is_changed`, in order of change.
     changed: Vec<Key>,
+    /// Set while there may be a line with CLAIM.
+    poll_at: Option<Instant>,
 }
 
 #[derive(Default)]
 struct Queue {
-    waiters: BTreeMap<u64, Arc<Waiter>>,
+    lines: BTreeMap<Line, BTreeSet<u64>>,
     is_changed: bool,
 }
 
 struct Entry {
     waiter: Arc<Waiter>,
     result: oneshot::Sender<Result<Executed>>,
-    /// Its command is in flight, so it must wait for the outcome.
-    is_claimed: bool,
+    claim: Option<Claim>,
     is_leaving: bool,
 }
 
@@ -105,9 +140,9 @@ impl WaitQueues {
                 .values()
                 .filter(|queue| {
                     queue
-                        .waiters
-                        .values()
-                        .any(|waiter| waiter.blocked.wakes_on_removal)
+                        .lines
+                        .keys()
+                        .any(|line| matches!(line, Line::Consumers { .. }))
                 })
                 .count(),
         ]
@@ -115,6 +150,11 @@ impl WaitQueues {
 
     pub(super) fn wake(&self, waiter: &Waiter) {
         self.mark(waiter.keys());
+    }
+
+    #[inline]
+    pub(super) fn has_any(&self) -> bool {
+        self.has_any.load(Ordering::Relaxed)
     }
 
     pub(crate) fn has_waiters(&self, database: u8, keys: &[Bytes]) -> bool {
@@ -137,28 +177,35 @@ impl WaitQueues {
         }
         let mut state = lock(&self.state);
         state.last_id += 1;
+        self.has_any.store(true, Ordering::Relaxed);
         let waiter = Arc::new(Waiter {
             id: state.last_id,
             client: Arc::clone(client),
+            line: Line::of(blocked.kind, &call.request.commands[0]),
             call,
             blocked,
             permits,
+            has_failed: AtomicBool::new(false),
         });
         waiter.end_try();
-        for key in waiter.keys() {
+        if waiter.line.claims() {
             state
-                .queues
-                .entry(key)
+                .poll_at
+                .get_or_insert_with(|| Instant::now() + POLL_INTERVAL);
+        }
+        for key in waiter.keys() {
+            let lines = &mut state.queues.entry(key).or_default().lines;
+            lines
+                .entry(waiter.line.clone())
                 .or_default()
-                .waiters
-                .insert(waiter.id, Arc::clone(&waiter));
+                .insert(waiter.id);
         }
         state.entries.insert(
             waiter.id,
             Entry {
                 waiter: Arc::clone(&waiter),
                 result,
-                is_claimed: false,
+                claim: None,
                 is_leaving: false,
             },
         );
@@ -173,18 +220,67 @@ impl WaitQueues {
     pub(super) fn leave(&self, id: u64) {
         let mut state = lock(&self.state);
         match state.entries.get_mut(&id) {
-            Some(entry) if entry.is_claimed => entry.is_leaving = true,
-            _ => drop(state.remove(id)),
+            Some(entry) if entry.claim.is_some() => entry.is_leaving = true,
+            _ => drop(self.remove(&mut state, id)),
         }
     }
 
-    /// Returns false if the waiter has left.
+    /// Returns false if the waiter has left, or is claimed already.
     pub(super) fn claim(&self, id: u64) -> bool {
         lock(&self.state)
             .entries
             .get_mut(&id)
-            .map(|entry| entry.is_claimed = true)
+            .filter(|entry| entry.claim.is_none())
+            .map(|entry| entry.claim = Some(Claim::Supplied))
             .is_some()
+    }
+
+    pub(super) fn is_claimed(&self, id: u64) -> bool {
+        lock(&self.state)
+            .entries
+            .get(&id)
+            .is_some_and(|entry| entry.claim.is_some())
+    }
+
+    /// Claims the oldest waiters for each offer, up to the first that only the dispatcher may serve.
+    pub(super) fn claim_for(&self, offers: &[Offer]) -> Vec<Arc<Waiter>> {
+        let State {
+            entries, queues, ..
+        } = &mut *lock(&self.state);
+        let mut claimed = Vec::new();
+        for offer in offers {
+            let lines = queues
+                .get(&offer.key)
+                .into_iter()
+                .flat_map(|queue| &queue.lines);
+            for (_, ids) in lines.filter(|(line, _)| line.competes()) {
+                let (mut ids, end) = (ids.iter(), COUNT_MAX.min(claimed.len() + offer.count));
+                while claimed.len() < end
+                    && let Some(entry) = next_in_turn(entries, &mut ids)
+                    && entry.claim.is_none()
+                    && entry.waiter.permits.is_none()
+                    && !entry.waiter.has_failed.load(Ordering::Relaxed)
+                {
+                    entry.claim = Some(offer.claim);
+                    claimed.push(Arc::clone(&entry.waiter));
+                }
+            }
+        }
+        claimed
+    }
+
+    /// The waiters of a line that still need an element, oldest first. Each step takes the lock.
+    pub(super) fn waiters(&self, changed: &Changed) -> impl Iterator<Item = Arc<Waiter>> {
+        let mut first_id = 0;
+        std::iter::from_fn(move || {
+            let State {
+                entries, queues, ..
+            } = &mut *lock(&self.state);
+            let ids = queues.get(&changed.key)?.lines.get(&changed.line)?;
+            let waiter = &next_in_turn(entries, &mut ids.range(first_id..))?.waiter;
+            first_id = waiter.id + 1;
+            (waiter.id <= changed.last_id).then(|| Arc::clone(waiter))
+        })
     }
 
     /// Ends a claim. Without a result the waiter keeps its place.
@@ -195,32 +291,54 @@ impl WaitQueues {
             .get_mut(&id)
             .filter(|entry| result.is_none() && !entry.is_leaving)
         {
-            entry.is_claimed = false;
-        } else if let (Some(entry), Some(result)) = (state.remove(id), result) {
+            entry.claim = None;
+        } else if let (Some(entry), Some(result)) = (self.remove(&mut state, id), result) {
             // The receiver is gone only when the node stops.
             drop(entry.result.send(result));
         }
     }
 
-    /// Waits for changed keys, and returns them with their waiters.
-    pub(super) async fn next_changed(&self) -> Vec<(Key, Vec<Arc<Waiter>>)> {
-        loop {
-            self.has_changed.notified().await;
-            let State {
-                changed, queues, ..
-            } = &mut *lock(&self.state);
-            let changed: Vec<_> = changed
-                .drain(..)
-                .filter_map(|key| {
-                    let queue = queues.get_mut(&key)?;
-                    std::mem::take(&mut queue.is_changed)
-                        .then(|| (key, queue.waiters.values().cloned().collect()))
-                })
-                .collect();
-            if !changed.is_empty() {
-                return changed;
+    /// Waits for a change of keys, and returns their lines.
+    pub(super) async fn next_changed(&self) -> Vec<Changed> {
+        let poll_at = lock(&self.state).poll_at;
+        match poll_at {
+            None => self.has_changed.notified().await,
+            Some(at) if at <= Instant::now() => self.mark_claiming(),
+            Some(at) => {
+                let _changed_or_due = timeout_at(at, self.has_changed.notified()).await;
             }
         }
+        let State {
+            changed,
+            queues,
+            last_id,
+            ..
+        } = &mut *lock(&self.state);
+        let mut lines = Vec::new();
+        for key in changed.drain(..) {
+            if let Some(queue) = queues.get_mut(&key)
+                && std::mem::take(&mut queue.is_changed)
+            {
+                lines.extend(queue.lines.keys().map(|line| Changed {
+                    key: key.clone(),
+                    line: line.clone(),
+                    last_id: *last_id,
+                }));
+            }
+        }
+        lines
+    }
+
+    fn mark_claiming(&self) {
+        let mut state = lock(&self.state);
+        let claiming = state
+            .queues
+            .iter()
+            .filter(|(_, queue)| queue.lines.keys().any(Line::claims));
+        let keys: Vec<_> = claiming.map(|(key, _)| key.clone()).collect();
+        state.poll_at = (!keys.is_empty()).then(|| Instant::now() + POLL_INTERVAL);
+        drop(state);
+        self.mark(keys.into_iter());
     }
 
     fn mark(&self, keys: impl Iterator<Item = Key>) {
@@ -239,19 +357,34 @@ impl WaitQueues {
             }
         }
     }
-}
 
-impl State {
-    fn remove(&mut self, id: u64) -> Option<Entry> {
-        let entry = self.entries.remove(&id)?;
+    fn remove(&self, state: &mut State, id: u64) -> Option<Entry> {
+        let entry = state.entries.remove(&id)?;
+        self.has_any
+            .store(!state.entries.is_empty(), Ordering::Relaxed);
+        let line = &entry.waiter.line;
         for key in entry.waiter.keys() {
-            if let Some(queue) = self.queues.get_mut(&key) {
-                queue.waiters.remove(&id);
-                if queue.waiters.is_empty() {
-                    self.queues.remove(&key);
+            if let Some(Queue { lines, .. }) = state.queues.get_mut(&key) {
+                if lines
+                    .get_mut(line)
+                    .is_some_and(|ids| ids.remove(&id) && ids.is_empty())
+                {
+                    lines.remove(line);
+                }
+                if lines.is_empty() {
+                    state.queues.remove(&key);
                 }
             }
         }
         Some(entry)
     }
+}
+
+/// The next of `ids` that still needs an element.
+fn next_in_turn<'a, 'b>(
+    entries: &'a mut BTreeMap<u64, Entry>,
+    ids: &mut impl Iterator<Item = &'b u64>,
+) -> Option<&'a mut Entry> {
+    let id = ids.find(|id| entries[*id].claim != Some(Claim::Supplied))?;
+    entries.get_mut(id)
 }

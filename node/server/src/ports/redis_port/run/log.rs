@@ -26,6 +26,7 @@ use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::answer::Answer;
+use crate::ports::redis_port::blocking::Offers;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::Turn;
@@ -45,6 +46,7 @@ pub(crate) struct Log {
     last_publish: Option<u64>,
     pub(crate) pops: Pops,
     pub(crate) supplies: Supplies,
+    offers: Offers,
 }
 
 impl Log {
@@ -93,6 +95,7 @@ impl Log {
         mark.wait = Wait::Request;
         if let Some(footprint) = self.enqueue_call(parts, mark, &call) {
             self.supplies.forget(footprint);
+            self.offers.note_call(&parts.context, &call);
             parts.replies.slots.keep_for_repeat(call);
         }
     }
@@ -161,6 +164,18 @@ impl Log {
         Some(footprint)
     }
 
+    /// Passes the open group to the proposer, and behind it the pops of those who wait for its pushes.
+    #[inline]
+    pub(crate) fn end_pass(&mut self, parts: &mut Parts) {
+        parts.lane.submit_group();
+        if !self.offers.is_empty() {
+            let offers = std::mem::take(&mut self.offers);
+            if parts.lane.submit_earlier() {
+                offers.propose_pops(&parts.context);
+            }
+        }
+    }
+
     pub(crate) fn note_publish(&mut self, slot: u64) {
         self.last_publish = Some(slot);
     }
@@ -211,6 +226,8 @@ impl Log {
             }],
             footprint,
         );
+        self.offers
+            .note_sent(&parts.context, database, command, sent);
         if self.supplies.is_on() {
             let supply = Supply::of(command, sent).filter(|_| !settings.is_full);
             self.supplies

@@ -1,0 +1,123 @@
+//! Lets the pops of this node's waiters follow a push into the log, so that both take one commit.
+//!
+//! Such a pop is a guess. Unless it takes something, its waiter keeps its place and is left to the
+//! dispatcher (docs/adr/0083).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use kelp_redis::command::{Command, Group};
+use kelp_wire::RespArguments;
+
+use super::queues::{Claim, Waiter};
+use super::{Call, Key, Purpose, RedisContext};
+use crate::base::task;
+
+/// The keys and the pops of one pass, which then takes under a millisecond more. The dispatcher
+/// serves the other waiters.
+pub(super) const COUNT_MAX: usize = 128;
+
+/// What the writes of a connection's pass may add to keys with waiters.
+#[derive(Default)]
+pub(crate) struct Offers(Vec<Offer>);
+
+pub(super) struct Offer {
+    pub(super) key: Key,
+    pub(super) count: usize,
+    pub(super) claim: Claim,
+}
+
+impl Offers {
+    /// Records a command that has gone to the lane from the input.
+    #[inline]
+    pub(crate) fn note_sent(
+        &mut self,
+        context: &RedisContext,
+        database: u8,
+        command: &Command,
+        arguments: RespArguments<'_>,
+    ) {
+        if context.registry().waiting.has_any()
+            && let Some((count, key)) = pushed_count(command, arguments.len()).zip(arguments.get(1))
+        {
+            self.add(
+                (database, Bytes::copy_from_slice(key)),
+                count,
+                Claim::Supplied,
+            );
+        }
+    }
+
+    /// Records a call that has gone to the lane. A script may push to any key that it names.
+    pub(crate) fn note_call(&mut self, context: &RedisContext, call: &Call) {
+        if !context.registry().waiting.has_any() {
+            return;
+        }
+        for words in &call.request.commands {
+            let Ok(command) = Command::resolve(words) else {
+                continue;
+            };
+            if let Some(count) = pushed_count(command, words.len()) {
+                self.add((call.database, words[1].clone()), count, Claim::Supplied);
+            } else if command.group == Group::Scripting {
+                for key in command.keys_of(words) {
+                    self.add((call.database, key.clone()), 1, Claim::Guessed);
+                }
+            }
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Proposes the pops before it returns. The pushes must have reached the proposer.
+    #[inline(never)]
+    pub(crate) fn propose_pops(self, context: &Arc<RedisContext>) {
+        for waiter in context.registry().waiting.claim_for(&self.0) {
+            let mut pop = task::boxed(pop(Arc::clone(context), waiter));
+            // The first poll queues it. A task would come too late for the sub-batch of the push.
+            if (&mut pop).now_or_never().is_none() {
+                tokio::spawn(pop);
+            }
+        }
+    }
+
+    fn add(&mut self, key: Key, count: usize, claim: Claim) {
+        if self.0.len() < COUNT_MAX {
+            self.0.push(Offer { key, count, claim });
+        }
+    }
+}
+
+async fn pop(context: Arc<RedisContext>, waiter: Arc<Waiter>) {
+    let (queues, call) = (&context.registry().waiting, &waiter.call);
+    // Also XREADGROUP waits for its outcome, so that a stall under another client's push does not fail it.
+    let result = context
+        .propose_for(call, Purpose::Pop(&waiter.client))
+        .await;
+    let is_final = match &result {
+        // The key may have another type, which does not end a wait.
+        Ok(executed) if executed.reply.starts_with(b"-") => {
+            waiter.has_failed.store(true, Ordering::Relaxed);
+            false
+        }
+        Ok(executed) => !executed.is_blocked,
+        Err(failure) => failure.is_in_doubt(),
+    };
+    queues.release(waiter.id, is_final.then_some(result));
+    queues.wake(&waiter);
+}
+
+/// About how many elements a push of `word_count` words adds to its key.
+fn pushed_count(command: &Command, word_count: usize) -> Option<usize> {
+    match command.name {
+        "lpush" | "rpush" => Some(word_count - 2),
+        "zadd" => Some(word_count / 2 - 1),
+        "xadd" => Some(1),
+        _ => None,
+    }
+}
