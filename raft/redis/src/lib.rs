@@ -90,8 +90,6 @@ pub use script::{declares_no_writes, reply_if_in_effect, script_name};
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
 pub use types::hyperloglog::hyperloglog_registers;
-#[doc(hidden)]
-pub use types::stream::claims_idle_entries;
 pub use types::stream::image::{ConsumerImage, GroupImage, PendingImage, StreamId, StreamImage};
 
 /// Databases to choose from, as in Redis.

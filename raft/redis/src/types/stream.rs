@@ -35,7 +35,6 @@ use crate::{Direction, Error, Result};
 
 pub(crate) use export::StreamExport;
 pub(crate) use group::groups_unchanged_since;
-pub use read::claims_idle_entries;
 pub(crate) use read::without_claim_option;
 pub(crate) use transfer::{fill, read_all};
 
@@ -76,7 +75,7 @@ commands! {
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
         "Returns or waits for entries after the given ids." { has_option_of_0_3: read::asks_for_last_entry };
     "xreadgroup" -7 [Write Blocking; CollectsReads] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
-        "Delivers new or pending entries to a consumer." { has_option_of_19: claims_idle_entries };
+        "Delivers new or pending entries to a consumer." { has_option_of_19: read::claims_idle_entries };
     "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Reverse), "5.0.0" "Returns the entries between two ids, newest first.";
     "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";
     "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0"

@@ -23,9 +23,6 @@ use crate::{
 /// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
 const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
 
-/// Deliveries, XCLAIM and XNACK change no key. A client that waits with CLAIM checks for them this often.
-const CLAIM_CHECK_MILLIS: u64 = 100;
-
 const LAST_ID_IN_GROUP: Error = Error::of(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
      this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would \
@@ -108,8 +105,8 @@ pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     })
 }
 
-/// Whether a command is an XREADGROUP with CLAIM, which the passing of time can unblock.
-pub fn claims_idle_entries(command: &[Bytes]) -> bool {
+/// Whether a command is an XREADGROUP with CLAIM.
+pub(super) fn claims_idle_entries(command: &[Bytes]) -> bool {
     claim_position(command).is_some()
 }
 
@@ -138,20 +135,6 @@ fn option_position(arguments: &[Bytes], option: &str) -> Option<usize> {
             b"group" => 3,
             _ => return None,
         };
-    }
-}
-
-impl Context<'_> {
-    /// For a blocked XREADGROUP with CLAIM: zero if it must be tried again, or else the time after
-    /// which to ask again. The only errors are `Store` and `Corrupt`.
-    #[doc(hidden)]
-    pub fn claimable_in(&mut self, command: &[Bytes]) -> Result<Duration> {
-        match Read::parse(self, command).and_then(|read| read.millis_until_claim(self)) {
-            Ok(millis) => Ok(Duration::from_millis(millis)),
-            Err(error @ (Error::Store | Error::Corrupt(_))) => Err(error),
-            // The try returns it to the client.
-            Err(_) => Ok(Duration::ZERO),
-        }
     }
 }
 
@@ -311,26 +294,6 @@ impl<'a> Read<'a> {
             found.extend(entries.map(|entries| (stream.collection.key, entries)));
         }
         Ok(found)
-    }
-
-    fn millis_until_claim(&self, context: &mut Context<'_>) -> Result<u64> {
-        let ((name, _), millis_min) = self
-            .group
-            .zip(self.idle_millis_min)
-            .ok_or(Error::syntax())?;
-        let mut millis = CLAIM_CHECK_MILLIS;
-        for key in self.keys {
-            let (stream, mut group) = Group::with_stream(context, key, name, "")?;
-            let soon = millis_min.saturating_sub(millis);
-            if let Some(first) = group
-                .idle_index(context)?
-                .idle_entries(context, &stream, soon, 1)?
-                .pop()
-            {
-                millis = millis_min.saturating_sub(first.idle_millis);
-            }
-        }
-        Ok(millis)
     }
 
     /// Serves the id `>`. With CLAIM, idle entries come before new ones.

@@ -21,33 +21,19 @@ fn assert_claims(server: &mut Server, id: u64, idle_millis: u64, count: i64) {
     assert!(reply.ends_with(&end), "{reply}");
 }
 
-#[track_caller]
-fn assert_delay(server: &mut Server, millis: u128) {
-    server.prepare(|context| {
-        assert_eq!(context.claimable_in(&split(CLAIM))?.as_millis(), millis);
-        Ok(())
-    });
-}
-
 #[test]
-fn a_waiter_learns_when_an_entry_becomes_idle() {
+fn a_claim_blocks_until_an_entry_becomes_idle() {
     let mut server = pending(2);
     server.run("xdel s 1");
-    for (passed, delay) in [(0, 100), (430, 70), (69, 1)] {
+    for passed in [0, 430, 69] {
         server.pass_millis(passed);
-        assert_delay(&mut server, delay);
         let outcome = server.outcome(CLAIM);
         assert!(outcome.blocked.is_some() && !outcome.needs_log);
     }
     server.pass_millis(1);
-    assert_delay(&mut server, 0);
     assert_claims(&mut server, 2, 500, 1);
-    assert_delay(&mut server, 100);
     server.run("xnack s g fatal ids 1 2");
-    assert_delay(&mut server, 0);
     assert_claims(&mut server, 2, 1_800_000_000_500, i64::MAX);
-    server.run("del s");
-    assert_delay(&mut server, 0);
 }
 
 #[test]
