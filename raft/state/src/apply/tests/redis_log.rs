@@ -11,13 +11,14 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::{OWN_COMMANDS_FEATURES, SIZES_FEATURES};
+use crate::features::{COSTS_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES};
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
 const LATER_COMMANDS: [&str; 4] = ["kelp.maintain", "kelp.forget", "kelp.get", "kelp.once"];
 
 /// The commands and options of feature version 13.
 const OWN_EXAMPLES: &str = include_str!("../../../../redis/testdata/examples_own.txt");
+const EXAMPLES_19: &str = include_str!("../../../../redis/testdata/examples_19.txt");
 
 fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     parts
@@ -128,6 +129,26 @@ fn version_13_has_its_golden_replies_work_and_writes() {
     crate::testing::golden::check_text("applied_redis_13.txt", &golden);
 }
 
+/// Each line follows the earlier ones, and has the results below feature version 19 and at it.
+#[test]
+fn version_19_has_its_golden_replies_work_and_writes() {
+    let mut replicas = [COSTS_FEATURES - 1, COSTS_FEATURES].map(|version| {
+        let mut replica = Replica::new();
+        replica.run_at(NOW, &[raise(version)]);
+        replica
+    });
+    let mut golden = String::new();
+    for line in EXAMPLES_19.lines() {
+        writeln!(golden, "{line:.80}").unwrap();
+        for replica in &mut replicas {
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            replica.run_at(NOW, &[redis(line)]);
+        }
+    }
+    crate::testing::golden::check_text("applied_redis_19.txt", &golden);
+}
+
 #[test]
 fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes() {
     let (mut replica, mut golden) = (Replica::new(), String::new());
@@ -216,13 +237,15 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     operations.extend([sweeps(), sweeps(), sweeps()].concat());
     let mut draws = (0_u64..).map(|count| xxh3_64(&count.to_be_bytes()));
     let mut below = |end: usize| usize::try_from(draws.next().unwrap() % end as u64).unwrap();
-    let log: Vec<_> = (0..640)
+    let log: Vec<_> = (0..720)
         .map(|index| {
             let commands = match index % 80 {
                 _ if index == 200 => vec![raise(RELEASE_0_3_FEATURES)],
                 _ if index == 330 => vec![raise(PAGES_FEATURES)],
                 _ if index == 450 => vec![raise(SIZES_FEATURES)],
                 _ if index == 550 => vec![raise(OWN_COMMANDS_FEATURES)],
+                _ if index == 630 => vec![raise(COSTS_FEATURES)],
+                10 | 40 if index > 560 => EXAMPLES_19.lines().map(redis).collect(),
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),
                 _ => (0..below(8))
