@@ -60,7 +60,7 @@ declare -rA part_inputs=(
     ['packages']="$program deploy docs *.md LICENSE* .dockerignore scripts/xtask $checks/packages $checks/containers $checks/production $checks/program"
     ['install']="$program $checks/install $checks/program"
     ['failover']="$program cluster-tests/kit scripts/bench"
-    ['comparisons']="$program cluster-tests/kit scripts/bench*"
+    ['comparisons']="$program cluster-tests/kit scripts/bench* $checks/*-costs $checks/support"
     ['advisories']="deny.toml"
 )
 

@@ -50,6 +50,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("helm KELP [--shards]", "The Helm chart in an API server, and its pods in network namespaces"),
         script("dev-monitoring KELP", "The Prometheus command that `kelp dev` prints"),
         script("install", "`cargo install` from a folder and from git"),
+        script("job-costs KELP", "The latency and processor time of a job whose worker waits"),
         script("kelp-commands KELP", "The Python and JavaScript packages while leaders are killed"),
         script("orders [TEST]", "Thread interleavings of the storage engine"),
         script("other-systems", "The workspace compiles for macOS, and kelp-client for Windows"),
