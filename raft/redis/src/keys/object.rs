@@ -118,6 +118,14 @@ fn sample_pages(
     if collection.tree().is_none() {
         return Ok(None);
     }
+    if value.kind == Kind::List {
+        let seen = samples.min(collection.count);
+        let items = list::read_range(context, &collection, 0..seen)?;
+        let bytes: usize = items.iter().map(|item| ENTRY_BYTES + item.len()).sum();
+        return Ok((bytes as u64)
+            .saturating_mul(collection.count)
+            .checked_div(seen));
+    }
     let (mut bytes, mut seen) = (0, 0);
     for (_, row) in (0..samples).zip(collection.members(context)) {
         let (name, stored) = row?;
