@@ -50,10 +50,23 @@ pub(crate) struct Extras {
     pub(crate) forbidden_with: Option<&'static [&'static str]>,
     /// How `kelp.stage` takes its value to another key.
     pub(crate) staged_transfer: Option<Verb>,
-    /// Where `kelp.stage` gets the parts of its result. Exactly the route `Staged` has it.
+    /// Where `kelp.stage` gets the parts of its result.
     pub(crate) staged_result: Option<ResultSource>,
+    /// Set if `kelp.stage` takes its payload in parts.
+    pub(crate) staged_payload: Option<()>,
     /// How `kelp.stage` executes one step of a removal.
     pub(crate) staged_removal: Option<RemovalStep>,
+}
+
+/// What a command of the route `Staged` makes its key from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Staging {
+    /// Its first key.
+    Transfer,
+    /// The keys after its first.
+    Result,
+    /// The result of DUMP.
+    Payload,
 }
 
 /// Takes a command and the count that earlier steps have removed.
@@ -77,6 +90,7 @@ impl Extras {
         forbidden_with: None,
         staged_transfer: None,
         staged_removal: None,
+        staged_payload: None,
         staged_result: None,
     };
 }
@@ -203,6 +217,14 @@ impl Command {
     /// Whether `kelp.stage` executes it in steps that are each visible.
     pub fn removes_in_steps(&self) -> bool {
         self.extras.staged_removal.is_some()
+    }
+
+    /// Exactly the route `Staged` has one.
+    pub fn staging(&self) -> Option<Staging> {
+        let extras = &self.extras;
+        (extras.staged_transfer.map(|_| Staging::Transfer))
+            .or(extras.staged_result.map(|_| Staging::Result))
+            .or(extras.staged_payload.map(|()| Staging::Payload))
     }
 
     /// What it removes, if it is a pop.

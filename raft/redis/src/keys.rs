@@ -20,7 +20,7 @@ use transfer::Verb;
 
 commands! {
     Generic:
-    "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Log => transfer::transfer(Verb::Copy), "6.2.0"
+    "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Staged => transfer::transfer(Verb::Copy), "6.2.0"
         "Copies a value to another key." { staged_transfer: Verb::Copy };
     "del" -2 [Write; DeletesKeys AtomicPerSlot] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
     "exists" -2 [ReadOnly Fast; NeverTouches PassesValues AtomicPerSlot] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
@@ -35,7 +35,7 @@ commands! {
     "kelp.stage" -3 [Write DenyOom Internal; WrapsCommand] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
     "keys" 2 [ReadOnly Dangerous; PassesValues] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"
         "Lists the keys that match a pattern.";
-    "move" 3 [Write; DatabaseAfterKey CollectsReads] OneKey: ReadWrite, Log => transfer::transfer(Verb::Move), "1.0.0"
+    "move" 3 [Write; DatabaseAfterKey CollectsReads] OneKey: ReadWrite, Staged => transfer::transfer(Verb::Move), "1.0.0"
         "Takes a key to another database." { staged_transfer: Verb::Move };
     "object" -2 [] NoKey, Container, "2.2.3" "Describes a value.";
     "object|encoding" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::encoding, "2.2.3"
@@ -57,9 +57,9 @@ commands! {
         "Returns the deadline in Unix milliseconds.";
     "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::Millis), "2.6.0" "Returns the TTL in milliseconds.";
     "randomkey" 1 [ReadOnly; PassesValues] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
-    "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer(Verb::Rename), "1.0.0"
+    "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Staged => transfer::transfer(Verb::Rename), "1.0.0"
         "Renames a key, replacing the destination." { staged_transfer: Verb::Rename };
-    "renamenx" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer(Verb::RenameIfAbsent), "1.0.0"
+    "renamenx" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Staged => transfer::transfer(Verb::RenameIfAbsent), "1.0.0"
         "Renames a key if the destination is absent." { staged_transfer: Verb::RenameIfAbsent };
     "scan" -2 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
         "Returns a page of keys and the next cursor.";

@@ -10,7 +10,7 @@
 
 mod checksum;
 mod decoder;
-mod dump;
+pub(crate) mod dump;
 mod element;
 mod encoder;
 mod file;
@@ -21,6 +21,7 @@ mod lzf;
 mod packed;
 mod parts;
 mod payload;
+mod split;
 mod stream;
 mod value;
 mod writer;
@@ -33,6 +34,7 @@ pub use encoder::{put_length, put_string, seal};
 pub use file::{ARRAY_TYPE_NAME, RdbFile, Section};
 pub use joined::JoinedFile;
 pub use payload::encode_payload;
+pub use split::split_payload;
 pub use value::Format;
 pub use writer::{Dialect, RdbTotals, RdbWriter};
 
@@ -47,7 +49,8 @@ pub const OPCODE_FUNCTION: u8 = 245;
 commands! {
     Generic:
     "dump" 2 [ReadOnly] OneKey: Read, View => dump::dump, "2.6.0" "Returns a key's value in the RDB format.";
-    "restore" -4 [Write DenyOom Dangerous] OneKey: Write, Log => dump::restore, "2.6.0" "Creates a key from the result of DUMP.";
+    "restore" -4 [Write DenyOom Dangerous] OneKey: Write, Staged => dump::restore, "2.6.0"
+        "Creates a key from the result of DUMP." { staged_payload: () };
 }
 
 #[cfg(test)]

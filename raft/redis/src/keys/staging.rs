@@ -7,6 +7,7 @@
 //!
 //! Invariant: whatever deletes staged rows also deletes their marker, so a copy is never partial.
 
+mod restore;
 mod store;
 
 use std::ops::ControlFlow;
@@ -22,7 +23,8 @@ use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record
 use crate::stored::Stored;
 use crate::types::stream::groups_unchanged_since;
 use crate::{
-    Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, SIZES_FEATURES, Store,
+    COSTS_FEATURES, Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, SIZES_FEATURES,
+    Store,
 };
 pub(crate) use store::ResultSource;
 use store::StagedStore;
@@ -60,10 +62,21 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             ControlFlow::Break(reply) => reply,
         });
     }
+    if command.extras.staged_payload.is_some() && context.has_features(COSTS_FEATURES) {
+        return restore::step(context, arguments, state);
+    }
     let Some(verb) = command.extras.staged_transfer else {
         return Ok(Reply::Null);
     };
     let transfer = Transfer::parse(context, arguments, verb)?;
+    transfer_step(context, &transfer, state)
+}
+
+fn transfer_step(
+    context: &mut Context<'_>,
+    transfer: &Transfer<'_>,
+    state: &[u8],
+) -> Result<Reply> {
     // Maintenance changes rows, so it would interrupt the copy.
     if state.is_empty() && maintenance::step_if_due(context, transfer.source)? {
         return Ok(Reply::Push(vec![Reply::bulk("")]));
@@ -90,10 +103,11 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             (value, source, marker.next)
         }
         _ => {
-            discard(context, prefix)?;
-            return Err(Error::of(
+            return restart(
+                context,
+                prefix,
                 "TRYAGAIN the source was modified during the copy of a large key; nothing was changed",
-            ));
+            );
         }
     };
     if !transfer.has_effect(context)? {
@@ -270,6 +284,17 @@ fn orphans_among(store: &dyn Store, prefixes: &[Bytes], clock: u64) -> Result<Ve
 /// The reply that asks for another step with this state.
 fn next_step(state: u64) -> Reply {
     Reply::Push(vec![Reply::bulk(state.to_be_bytes().to_vec())])
+}
+
+/// Drops the staged rows of a source that has changed, and asks for a first step. An `error`, which
+/// older versions return, would use up the number of a relayed command.
+fn restart(context: &mut Context<'_>, prefix: Bytes, error: &'static str) -> Result<Reply> {
+    discard(context, prefix)?;
+    if context.has_features(COSTS_FEATURES) {
+        Ok(Reply::Push(vec![Reply::bulk("")]))
+    } else {
+        Err(Error::of(error))
+    }
 }
 
 fn id_of(context: &Context<'_>, state: &[u8]) -> Result<u64> {

@@ -10,6 +10,7 @@ use crate::arguments::{integer, keyword, next};
 use crate::collection::Collection;
 use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::keys::{self, expiry::TimeForm};
+use crate::stored::Stored;
 use crate::types::{hash, list, set, sorted_set, stream};
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, WORK_MAX};
 
@@ -21,7 +22,7 @@ const ENCODED_BYTE_WORK: u64 = 2;
 const DECODED_BYTES_MAX: u64 = WORK_MAX / BYTE_WORK;
 /// Redis keeps the expiry time of a hash field in 48 bits.
 const FIELD_EXPIRY_MAX: u64 = (1 << 48) - 1;
-const BAD_FORMAT: Error = Error::of("ERR Bad data format");
+pub(crate) const BAD_FORMAT: Error = Error::of("ERR Bad data format");
 
 impl From<RdbError> for Error {
     fn from(_: RdbError) -> Self {
@@ -64,19 +65,9 @@ pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 }
 
 pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (key, ttl, payload) = (&arguments[1], &arguments[2], &arguments[3]);
-    let (replaces, form) = options(&arguments[4..])?;
-    let old = context.lookup_stored(key)?;
-    if old.is_some() && !replaces {
-        return Err(Error::of("BUSYKEY Target key name already exists."));
-    }
-    let deadline = match integer(ttl)? {
-        ..0 => return Err(Error::of("ERR Invalid TTL value, must be >= 0")),
-        0 => None,
-        _ => Some(form.deadline(context, b"restore", ttl, 1)?),
-    };
-    let (kind, mut elements) = decode(context, payload)?;
-    elements.retain(|element| !matches!(element, Element::Field(_, _, Some(date)) if context.has_passed(Deadline::Date(*date))));
+    let (key, payload) = (&arguments[1], &arguments[3]);
+    let (old, deadline) = check_target(context, arguments)?;
+    let (kind, elements) = decode(context, payload)?;
     if elements.is_empty() || context.has_expired(deadline) {
         if let Some(old) = &old {
             keys::delete(context, key, old)?;
@@ -93,6 +84,61 @@ pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
     }
     context.notify(Class::Generic, "restore", key);
     Ok(Reply::ok())
+}
+
+/// The value that RESTORE replaces, and the deadline of the new one.
+pub(crate) fn check_target(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+) -> Result<(Option<Stored>, Option<Deadline>)> {
+    let (key, ttl) = (&arguments[1], &arguments[2]);
+    let (replaces, form) = options(&arguments[4..])?;
+    let old = context.lookup_stored(key)?;
+    if old.is_some() && !replaces {
+        return Err(Error::of("BUSYKEY Target key name already exists."));
+    }
+    let deadline = match integer(ttl)? {
+        ..0 => return Err(Error::of("ERR Invalid TTL value, must be >= 0")),
+        0 => None,
+        _ => Some(form.deadline(context, b"restore", ttl, 1)?),
+    };
+    Ok((old, deadline))
+}
+
+/// Adds the elements of a payload to a collection without a record, or begins one.
+pub(crate) fn add_part(
+    context: &mut Context<'_>,
+    key: &Bytes,
+    begun: Option<Collection>,
+    payload: &[u8],
+) -> Result<Collection> {
+    let (kind, elements) = decode(context, payload)?;
+    let mut collection = begun.unwrap_or_else(|| Collection::new(key, kind));
+    if kind != collection.kind || kind == Kind::String {
+        return Err(BAD_FORMAT);
+    }
+    let count = collection.count + elements.len() as u64;
+    if kind == Kind::SortedSet {
+        let mut items = Vec::new();
+        for element in elements {
+            match element {
+                Element::Scored(name, score)
+                    if !score.is_nan() && collection.member(context, &name)?.is_none() =>
+                {
+                    items.push((name, score))
+                }
+                _ => return Err(BAD_FORMAT),
+            }
+        }
+        sorted_set::extend(context, &mut collection, &items)?;
+    } else {
+        fill(context, &mut collection, elements)?;
+    }
+    // An earlier part has one of the names.
+    if kind != Kind::Stream && collection.count != count {
+        return Err(Error::Abort("ERR Bad data format".into()));
+    }
+    Ok(collection)
 }
 
 /// Whether REPLACE is given, and the form of the TTL. IDLETIME and FREQ are only checked: the state
@@ -119,6 +165,7 @@ fn options(arguments: &[Bytes]) -> Result<(bool, TimeForm)> {
     Ok((replaces, form))
 }
 
+/// Leaves out the fields that have expired.
 fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)> {
     context.charge(BYTE_WORK * payload.len() as u64)?;
     let (body, version) =
@@ -144,9 +191,11 @@ fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)>
     // Also after an error, which a script can catch and repeat.
     context.charge(BYTE_WORK * (DECODED_BYTES_MAX - decoder.allowance))?;
     result?;
-    (!elements.is_empty())
-        .then_some((format.kind, elements))
-        .ok_or(BAD_FORMAT)
+    if elements.is_empty() {
+        return Err(BAD_FORMAT);
+    }
+    elements.retain(|element| !matches!(element, Element::Field(_, _, Some(date)) if context.has_passed(Deadline::Date(*date))));
+    Ok((format.kind, elements))
 }
 
 fn fill(

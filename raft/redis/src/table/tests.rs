@@ -30,7 +30,7 @@ fn the_route_of_each_command_agrees_with_its_flags() {
         );
         assert_eq!(may_block, blocks, "{}", command.name);
         let is_staged = command.route == Route::Staged;
-        let has_parts = command.extras.staged_result.is_some();
+        let has_parts = command.staging().is_some();
         assert_eq!(is_staged, has_parts, "{}", command.name);
     }
 }

@@ -5,7 +5,7 @@
 
 use bytes::{Buf, Bytes};
 
-use super::{Marker, discard, id_of};
+use super::{Marker, id_of, restart};
 use crate::collection::Collection;
 use crate::layout::{element_prefix, join};
 use crate::table::Spec;
@@ -50,10 +50,11 @@ impl StagedStore<'_> {
             if marker.source_revision != source_revision
                 || marker.next.try_get_u64()? != source_count
             {
-                discard(context, prefix)?;
-                return Err(Error::of(
+                return restart(
+                    context,
+                    prefix,
                     "TRYAGAIN an input was modified while a large result was stored; nothing was changed",
-                ));
+                );
             }
             from = marker.next.try_get_u64()?;
             result = Collection::unsaved(context, key, self.source.kind(), marker.next)?;

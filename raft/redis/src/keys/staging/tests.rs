@@ -91,6 +91,7 @@ fn conflicting_write_drops_the_staged_rows() {
         (1, "set a x"),
     ] {
         let (mut server, mut state) = (server_with_list(), Bytes::new());
+        server.features = COSTS_FEATURES - 1;
         assert_eq!(step(&mut server, &mut state, "move a 1"), None);
         server.database = database;
         server.run(line);
@@ -304,6 +305,7 @@ fn change_of_any_input_drops_the_staged_result() {
         "flushdb",
     ] {
         let ((mut server, key), mut state) = (server_with_inputs(Server::new()), Bytes::new());
+        server.features = COSTS_FEATURES - 1;
         let line = format!("sunionstore {key} a b absent");
         assert_eq!(step(&mut server, &mut state, &line), None);
         server.run(conflict);
@@ -355,4 +357,92 @@ fn a_consumer_with_many_pending_entries_is_removed_in_steps() {
         "xpending s g",
         "*4 :1000 $6 9001-0 $7 25000-0 *1 *2 $1 b $4 1000",
     );
+}
+
+#[test]
+fn a_changed_source_restarts_the_command() {
+    let (sets, key) = server_with_inputs(Server::new());
+    let store = format!("sunionstore {key} a b");
+    for (mut server, line, write, check, count) in [
+        (
+            server_with_list(),
+            "rename a b",
+            "rpush a x",
+            "llen b",
+            ":10",
+        ),
+        (
+            sets,
+            &store[..],
+            "sadd a x",
+            &format!("scard {key}")[..],
+            ":701",
+        ),
+    ] {
+        let mut state = Bytes::new();
+        assert_eq!(step(&mut server, &mut state, line), None);
+        server.run(write);
+        assert_eq!(step(&mut server, &mut state, line), None);
+        assert!(state.is_empty());
+        server.assert_no_orphans();
+        (0..10)
+            .find_map(|_| step(&mut server, &mut state, line))
+            .unwrap();
+        server.check(check, count);
+    }
+}
+
+/// Restores the key `b`, which must be a string until the last step.
+fn restore_parts(server: &mut Server, parts: &[Bytes]) -> Reply {
+    let mut command = split("kelp.stage '' restore b 5000 '' replace");
+    server.run("set b old");
+    for part in parts.iter().chain([&Bytes::new()]) {
+        server.check("type b", "+string");
+        command[5].clone_from(part);
+        let reply = server.call(command.clone()).reply;
+        let Reply::Push(state) = &reply else {
+            return reply;
+        };
+        let Reply::Bulk(state) = &state[0] else {
+            panic!("{state:?}");
+        };
+        command[1].clone_from(state);
+    }
+    panic!("the empty part is not the last step");
+}
+
+#[test]
+fn a_payload_in_parts_restores_what_was_dumped() {
+    for (add, then) in [
+        ("rpush a #V", "lpop a"),
+        ("sadd a #V", "sadd a x"),
+        ("zadd a # #V", "zadd a 7 x"),
+        ("hset a # V", "hexpire a 100 fields 3 1 200 400"),
+        ("xadd a # f V", "xgroup create a g 5"),
+    ] {
+        let mut server = Server::new();
+        server.run_each(&add.replace('V', &"v".repeat(5_000)), 1..500);
+        server.run(then);
+        server.run("xreadgroup group g c count 2 streams a >");
+        let Reply::Bulk(payload) = server.outcome("dump a").reply else {
+            panic!("{add}");
+        };
+        assert_eq!(crate::rdb::split_payload(&payload[1..]), None);
+        let mut parts = crate::rdb::split_payload(&payload).unwrap();
+        assert_eq!(parts.len(), 3, "{add}");
+        let mut other = server.clone();
+        assert_eq!(restore_parts(&mut server, &parts), Reply::ok(), "{add}");
+        assert!(
+            server.outcome("dump b").reply.eq(&Reply::Bulk(payload)),
+            "{add}"
+        );
+        server.check("pttl b", ":5000");
+        server.assert_no_orphans();
+        parts[1] = parts[0].clone();
+        let is_refused =
+            restore_parts(&mut other, &parts) == Reply::Error("ERR Bad data format".into());
+        assert_eq!(is_refused, !add.starts_with("rpush"), "{add}");
+        other.features = COSTS_FEATURES - 1;
+        assert_eq!(restore_parts(&mut other, &parts), Reply::Null);
+    }
 }

@@ -34,13 +34,18 @@ pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result
     })
 }
 
-/// Writes an image into an empty collection. An inconsistent image aborts the request.
+/// Writes an image into an empty collection, or after the entries of a stream without groups.
+/// An inconsistent image aborts the request.
 pub(crate) fn fill(
     context: &mut Context<'_>,
     collection: &mut Collection,
     image: StreamImage,
 ) -> Result<()> {
-    let mut stream = Stream::new(context, collection.clone());
+    let mut stream = if collection.is_inline() {
+        Stream::new(context, collection.clone())
+    } else {
+        Stream::decode(collection.clone())?
+    };
     for (id, fields) in image.entries {
         if id <= stream.last_id || id > image.last_id || !fields.len().is_multiple_of(2) {
             return Err(INVALID);
