@@ -4,6 +4,7 @@
 //! rows. Orphans and the expiry index do not count, because evicting a key does not free them.
 
 mod candidates;
+mod survey;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -17,6 +18,8 @@ use crate::{
 };
 
 pub use candidates::{Candidates, Rank};
+#[doc(hidden)]
+pub use survey::Survey;
 
 /// A step of a walk reads about this many bytes, which takes milliseconds.
 const STEP_BYTES_MAX: u64 = 4 << 20;
@@ -79,6 +82,16 @@ impl Walk {
 
     /// Reads the next rows by forward scans, and returns the keys whose size is now known.
     pub fn step<'a>(&mut self, scan: impl Fn(Span) -> Rows<'a>) -> Result<Vec<SizedKey>> {
+        self.step_among(&scan, &|_| true)
+    }
+
+    /// Like `step`, and neither returns other keys than the wanted ones nor reads their elements.
+    #[doc(hidden)]
+    pub fn step_among<'a>(
+        &mut self,
+        scan: &dyn Fn(Span) -> Rows<'a>,
+        is_wanted: &dyn Fn(&SizedKey) -> bool,
+    ) -> Result<Vec<SizedKey>> {
         let (mut keys, mut read_bytes) = (Vec::new(), 0);
         'spans: while read_bytes < STEP_BYTES_MAX
             && let Some(span) = self.spans.pop()
@@ -102,6 +115,7 @@ impl Walk {
                         bytes,
                     };
                     match elements {
+                        _ if !is_wanted(&sized) => elements = None,
                         Some(_) => self.collection = Some(sized),
                         None => keys.push(sized),
                     }

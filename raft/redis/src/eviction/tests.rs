@@ -93,3 +93,23 @@ fn without_revisions_a_changed_key_is_evicted_if_the_policy_allows_it() {
     server.call(command);
     server.check("KEYS *", "*2 $1 a $1 c");
 }
+
+#[test]
+fn a_sample_finds_the_oldest_keys_without_reading_most_others() {
+    let mut server = Server::new();
+    server.run_each("set k# v", 10_000..14_000);
+    let (total, _) = measure(&server);
+    let rows = server.store.rows.keys().step_by(4);
+    let mut rows: Vec<_> = rows.map(|key| (key.clone(), total / 1_000)).collect();
+    rows.push((crate::layout::element_prefix(0, b"k10000", 1), 77));
+    let rank = |key: &SizedKey| (key.key >= "k12000").then_some([key.revision; 3]);
+    let survey = Survey::of(&server.store, rows, None, &rank).unwrap();
+    assert_eq!((survey.uncounted_bytes, survey.kept_bytes), (77, total / 2));
+    let threshold = survey.threshold(total / 10).unwrap();
+    let mut walk = survey.walk(threshold);
+    let scan = |span| server.store.scan(span, Direction::Forward);
+    let is_low = |key: &SizedKey| rank(key).is_some_and(|rank| rank <= threshold);
+    let keys = walk.step_among(&scan, &is_low).unwrap();
+    assert_eq!((keys.len(), &keys[0].key[..]), (397, &b"k12000"[..]));
+    assert!(walk.is_complete() && walk.bytes < total / 4);
+}

@@ -18,7 +18,7 @@ use super::samples::{DatabaseCounts, Samples, SlotCounts, hash_of};
 use super::spans::Spans;
 use super::{StateCounts, lock};
 use crate::model::ReplicatedTime;
-use crate::state::{EXPIRY, EXPIRY_DATE, RECORD, REDIS, StateError};
+use crate::state::{EXPIRY, EXPIRY_DATE, RECORD, REDIS, StateError, StateView};
 
 /// A step of a walk is repeated if more rows are written while it reads. They take 2 MiB.
 const WRITTEN_COUNT_MAX: usize = 100_000;
@@ -156,6 +156,14 @@ impl StateCounts {
                 .needs_upkeep()
                 .then_some(estimates.finished_walk_count),
         }
+    }
+
+    /// The keys of the sampled rows with the bytes that each stands for, and a view that has them.
+    /// It waits for a write in progress.
+    pub fn sampled_rows(&self) -> (Vec<(Bytes, u64)>, StateView) {
+        let _writing = lock(&self.writing);
+        let rows = lock(&self.estimates).samples.rows();
+        (rows, StateView::new(self.keyspace.view()))
     }
 
     /// The keys of one database, as in [`StateCounts::estimate`].

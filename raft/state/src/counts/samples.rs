@@ -123,6 +123,13 @@ impl Samples {
         self.bytes.total()
     }
 
+    pub(super) fn rows(&mut self) -> Vec<(Bytes, u64)> {
+        self.drop_deleted();
+        let rows = self.bytes.weighted().filter(|(_, bytes)| *bytes > 0);
+        rows.map(|(row, bytes)| (Bytes::copy_from_slice(&row.key), bytes))
+            .collect()
+    }
+
     pub(super) fn key_count(&self, database: u8) -> u64 {
         let keys = self.databases.get(usize::from(database));
         keys.map_or(0, Keys::count)
