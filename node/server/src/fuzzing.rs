@@ -11,6 +11,7 @@ use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::redis_port::{Preamble, Registry};
 use crate::ports::relay;
 use crate::ports::services::administration::AccessRequest;
+use crate::replica::proposer::holds::notice::Notice;
 use crate::replica::{certificates, rollback, shard};
 
 /// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.
@@ -23,11 +24,12 @@ pub fn positions(bytes: &Bytes) {
     rollback::read_any_positions(bytes);
 }
 
-/// Decodes the messages about a member's certificate, and those about shards.
+/// Decodes the messages about a member's certificate, and those about shards and holds.
 pub fn certificates(bytes: &Bytes) {
     certificates::read_any(bytes);
     shard::decode_all(bytes);
     relay::decode_all(bytes);
+    drop(Notice::decode(bytes));
     let _any = Preamble::decode(bytes);
 }
 

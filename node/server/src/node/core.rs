@@ -45,7 +45,7 @@ use crate::replica::features::{UpgradeHold, readable_by_all};
 use crate::replica::integrity::Comparison;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
-use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
+use crate::replica::proposer::{Proposer, announce, clock_notes, holds, sender, sweep};
 use crate::replica::quarantine::{Alarms, DamageStop};
 use crate::replica::restored::{Named, RestoreCheck};
 use crate::replica::rollback::{Exchange, GatedBus, RaftGate};
@@ -257,6 +257,7 @@ impl Core {
             counts: Arc::clone(&self.redis.subscriber_counts),
         });
         let announcement = announce::run(replica(), node, self.database.id());
+        let notices = holds::notice::run(replica(), Arc::new(self.links.clone()));
         vec![
             self.vitals.spawn("announcement", announcement),
             self.vitals
@@ -268,6 +269,7 @@ impl Core {
             self.vitals
                 .spawn("epochs", epochs::run(replica(), Arc::clone(&seams.rng))),
             self.vitals.spawn("eviction", eviction),
+            self.vitals.spawn("holds", notices),
             self.vitals.spawn("reclaim", reclaim),
             self.vitals.spawn("counts", counts),
             self.vitals.spawn("subscriber counts", subscribers),

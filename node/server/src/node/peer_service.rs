@@ -20,6 +20,7 @@ use crate::replica::backups::{BACKUPS, Backups};
 use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;
 use crate::replica::proposer::forward;
+use crate::replica::proposer::holds::notice::HOLDS;
 use crate::replica::quarantine::{self, Alarms};
 use crate::replica::restored::{RESTORED, RestoreCheck};
 use crate::replica::shard::{SHARDS, is_for_any_group};
@@ -122,6 +123,11 @@ impl PeerHandler for PeerService {
             }
             BACKUPS => {
                 let answer = self.backups.answer_peer(&decoded.body, self.clock.wall());
+                answer.map(ready).map_err(HandleError::from)
+            }
+            HOLDS => {
+                let holds = &group.members.shards.proposer.holds;
+                let answer = holds.answer_peer(from, &decoded.body, &*self.clock);
                 answer.map(ready).map_err(HandleError::from)
             }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),

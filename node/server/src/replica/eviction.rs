@@ -1,9 +1,10 @@
 //! Keeps the live bytes below `maxmemory`. Only the leader works, and only while a limit is set.
 //!
 //! A walk over one read view measures the live bytes and ranks the keys. The result plus all bytes
-//! written since is an upper estimate, which decides when to walk again. Keys are evicted and writes
-//! refused only after a measurement, never because of the estimate.
+//! written since is an upper estimate, which decides when to walk again. Writes are refused only after a
+//! measurement. Far above the limit, [`relief`] evicts without one.
 
+mod relief;
 mod usage;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use kelp_redis::eviction::{Candidates, Walk};
 use kelp_redis::{Direction, Reply, Settings};
 use kelp_seams::{Executor, Monotonic};
 
+use super::proposer::holds::Hold;
 use super::{Replica, maintenance};
 
 pub(crate) use usage::Usage;
@@ -44,8 +46,12 @@ struct Measurement {
     refresh_at: Monotonic,
 }
 
-struct Evictor {
-    replica: Arc<Replica>,
+struct Evictor<'a> {
+    replica: &'a Replica,
+    /// Reports to all nodes what their writes must not wait for.
+    pacing: Hold<'a>,
+    /// The earliest time for the next survey.
+    survey_at: Monotonic,
     executor: Arc<dyn Executor>,
     usage: Arc<Usage>,
     /// The walks in a row that were over the limit and evicted nothing.
@@ -56,7 +62,9 @@ struct Evictor {
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, usage: Arc<Usage>) {
     let (mut evictor, mut last) = (
         Evictor {
-            replica,
+            replica: &replica,
+            pacing: replica.proposer.holds.begin(),
+            survey_at: Monotonic::default(),
             executor,
             usage,
             conflict_count: 0,
@@ -69,22 +77,29 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, usag
     }
 }
 
-impl Evictor {
+/// The live bytes at which eviction ends.
+fn target_of(settings: Settings) -> u64 {
+    settings.maxmemory - settings.maxmemory / HEADROOM_DIVISOR
+}
+
+impl Evictor<'_> {
     /// Returns the measurement that holds from now on.
     async fn check(&mut self, last: Option<Measurement>) -> Option<Measurement> {
         let raft = &self.replica.raft;
         let settings = raft.redis_settings()?;
         self.usage.drop_unneeded(settings);
         if settings.maxmemory == 0 || !self.replica.leads() {
+            self.pacing.exempt(0);
             return None;
         }
         let (limit, volume) = (settings.maxmemory, raft.write_volume());
         let holds = |last: &Measurement| last.term == raft.status().term && last.limit == limit;
         let Some(last) = last.filter(holds) else {
             // A walk that misses an eviction in flight would free the same bytes with other keys.
-            maintenance::catch_up(&self.replica).await?;
+            maintenance::catch_up(self.replica).await?;
             return self.enforce(settings, u64::MAX, PAUSE_FACTOR).await;
         };
+        self.relieve(settings).await?;
         let estimate = last.bytes + (volume.bytes - last.volume.bytes);
         let is_due = estimate > limit
             || settings.is_full
@@ -105,8 +120,8 @@ impl Evictor {
         estimate: u64,
         pause_factor: u32,
     ) -> Option<Measurement> {
-        let (replica, limit) = (&*self.replica, settings.maxmemory);
-        let target = limit - limit / HEADROOM_DIVISOR;
+        let (replica, limit) = (self.replica, settings.maxmemory);
+        let target = target_of(settings);
         let (volume, term, started) = (
             replica.raft.write_volume(),
             replica.raft.status().term,
@@ -150,7 +165,7 @@ impl Evictor {
     }
 
     async fn walk(
-        &self,
+        &mut self,
         settings: Settings,
         mut candidates: Candidates,
         pause_factor: u32,
@@ -190,6 +205,7 @@ impl Evictor {
                 .monotonic()
                 .saturating_duration_since(now);
             tokio::time::sleep(elapsed * pause_factor).await;
+            self.relieve(settings).await?;
         }
     }
 

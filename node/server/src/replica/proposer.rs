@@ -13,6 +13,7 @@ pub(crate) mod announce;
 pub(crate) mod clock_notes;
 pub(crate) mod forward;
 mod gather;
+pub(crate) mod holds;
 pub(crate) mod metrics;
 pub(crate) mod outbox;
 pub(crate) mod own_write;
@@ -40,6 +41,7 @@ use tokio::sync::{Notify, watch};
 use crate::base::events::wait_until_set;
 use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
+use holds::Holds;
 use outbox::{
     Attempt, ConnectionOrder, GroupPart, Outbox, OutboxLimits, Outcomes, Superseded, WriteOutcome,
     WriteRefusal,
@@ -98,6 +100,8 @@ impl Ticket {
 
 /// Handle to this node's writes; shared by all connections.
 pub(crate) struct Proposer {
+    /// What the writes of clients pass first.
+    pub(crate) holds: Holds,
     boot: Boot,
     outbox: Mutex<Outbox<Ticket, Ticket>>,
     metrics: Arc<OutboxMetrics>,
@@ -124,6 +128,7 @@ impl Proposer {
             read.passed_by == Some(write.token) && read.is_of_same_waiter(write)
         };
         Self {
+            holds: Holds::default(),
             boot,
             outbox: Mutex::new(outbox),
             pops_given_up: Mutex::default(),

@@ -40,7 +40,7 @@ pub(crate) use tables::TableChange;
 pub(crate) struct Shards {
     pub(crate) raft: Raft,
     pub(crate) bus: Arc<dyn PeerBus>,
-    proposer: Arc<Proposer>,
+    pub(crate) proposer: Arc<Proposer>,
     pub(crate) seams: Seams,
     pub(crate) host: Host,
     pub(crate) requests: SlotRequests,

@@ -37,6 +37,7 @@ use crate::replica::proposer::outbox::{ConnectionOrder, WriteOutcome, WriteRefus
 use crate::replica::proposer::{Ticket, Waiter};
 use footprint::Footprint;
 use group::Group;
+use holding::Holding;
 use piggybacked::PiggybackedReads;
 use requests::{Held, ReadJob, Submitted, Write};
 use rounds::Rounds;
@@ -49,6 +50,7 @@ pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 pub(crate) mod footprint;
 mod giving_up;
 mod group;
+mod holding;
 mod pending_request;
 mod piggybacked;
 mod request_outcome;
@@ -67,6 +69,7 @@ pub(crate) struct Lane<M, R> {
     /// Its requests are earlier than those in `held`.
     group: Group<M, R>,
     held: VecDeque<Held<M, R>>,
+    holding: Holding,
     /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
     /// See [`Ticket::awaits_outcome`].
@@ -87,6 +90,7 @@ impl<M: Copy, R> Lane<M, R> {
             serving: Serving::new(Arc::clone(&port.disk_reads)),
             group: Group::new(),
             held: VecDeque::new(),
+            holding: Holding::default(),
             waits_for_proposer: false,
             is_pop: |_| false,
             outcomes: VecDeque::new(),
@@ -147,7 +151,9 @@ impl<M: Copy, R> Lane<M, R> {
         };
         // A write passes no held request. It also waits for the round of an earlier read of its
         // keys, whose view could otherwise contain it.
-        let encode = if self.submit_earlier() && !self.rounds.overlap(footprint) {
+        let is_next = self.submit_earlier() && !self.rounds.overlap(footprint);
+        let needs_check = is_next && self.replica.proposer.holds.is_active();
+        let encode = if is_next && !needs_check {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,
                 Err(encode) => encode,
@@ -163,6 +169,9 @@ impl<M: Copy, R> Lane<M, R> {
             command: command.freeze(),
             deadline,
         }));
+        if needs_check {
+            self.release();
+        }
     }
 
     pub(crate) fn read(&mut self, mark: M, footprint: Footprint, deadline: Monotonic, read: R) {
@@ -185,7 +194,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn queue_read(&mut self, job: ReadJob<M, R>) {
         // A held request may be a write that this read must see, so the read queues behind it.
-        let held = if self.submit_earlier() {
+        let held = if self.submit_earlier() || self.passes_hold(job.footprint) {
             self.start_read(job)
         } else {
             Some(job)
@@ -312,6 +321,9 @@ impl<M: Copy, R> Lane<M, R> {
                     let encode = |buffer: &mut BytesMut| buffer.extend_from_slice(&write.command);
                     let is_submitted = !self.rounds.overlap(write.footprint)
                         && self
+                            .holding
+                            .admits(&self.replica, &self.mailbox, &write.command)
+                        && self
                             .submit(write.mark, write.footprint, write.deadline, encode)
                             .is_ok();
                     if is_submitted {
@@ -431,6 +443,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn refuse(&mut self, mark: M, refusal: LaneRefusal) {
         self.mailbox.failed();
+        self.leave_hold();
         self.outcomes
             .push_back((mark, RequestOutcome::Refused(refusal)));
     }

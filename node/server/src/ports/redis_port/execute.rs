@@ -12,8 +12,8 @@ use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::shard::Coverage;
 use kelp_raft::{
-    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Raft, ReplyStatus,
-    Revision, StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
+    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Raft, Revision,
+    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
@@ -27,17 +27,12 @@ use super::long_trial::{within_memory, without_dropped_results};
 use super::node::acl::rights_of;
 use super::outage::in_time;
 use super::proposal::Purpose;
-use super::shard::outcome_at_owner;
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::check_read;
-use crate::replica::proposer::outbox::WriteOutcome;
-
-/// About 200,000 set members, or a second.
-const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
 
 /// A view, and the rights that a user has on it.
 pub(super) struct UserView {
@@ -267,52 +262,6 @@ impl RedisContext {
         self.replica()
             .execute(&Operation::RaiseFeatures { version: 1 }, REPLY_TIME_MAX)
             .await;
-    }
-
-    /// Runs a `*STORE` command, in steps if a trial shows that it would delay other writes for long.
-    pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
-        let work = match self.trial(call).await {
-            Err(error) if error.is_too_large() => u64::MAX,
-            Ok(trial) if trial.is_over_budget => u64::MAX,
-            trial => trial?.work,
-        };
-        if work > DIRECT_WORK_MAX
-            && let Some(executed) = self.stage(call).await?
-        {
-            return Ok(executed);
-        }
-        let outcome = self.outcome_of(call, Purpose::Command).await?;
-        // Little work can still be too many bytes for apply, which a trial does not limit.
-        if let WriteOutcome::Done { reply, .. } = &outcome
-            && reply.status == ReplyStatus::TransactionTooLarge
-            && let Some(executed) = self.stage(call).await?
-        {
-            return Ok(executed);
-        }
-        self.executed(outcome, Purpose::Command).await
-    }
-
-    /// Copies a collection that is over the budget in steps. Returns `None` for other commands.
-    pub(super) async fn stage(&self, call: &Call) -> Result<Option<Executed>> {
-        if call.request.is_transaction {
-            return Ok(None);
-        }
-        let mut step = call.clone();
-        step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
-        loop {
-            let outcome = Box::pin(outcome_at_owner(self, &step, Purpose::Command)).await?;
-            let executed = self.executed(outcome, Purpose::Command).await?;
-            match Reply::decode(&mut executed.reply.clone()) {
-                Some(Reply::Null) => return Ok(None),
-                Some(Reply::Push(state) | Reply::Array(state)) => {
-                    step.request.commands[0][1] = state
-                        .first()
-                        .and_then(super::peers::bytes_of)
-                        .ok_or(Failure::of("ERR malformed staging reply"))?;
-                }
-                _ => return Ok(Some(executed)),
-            }
-        }
     }
 }
 

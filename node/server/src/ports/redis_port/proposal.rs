@@ -69,6 +69,9 @@ impl RedisContext {
                 return Box::pin(change_table(self, table, call, &command, time_max)).await;
             }
         }
+        if replica.proposer.holds.is_active() {
+            Box::pin(self.pass_holds(&command)).await?;
+        }
         let since = replica.clock.monotonic();
         loop {
             let outcome = self.attempt(call, &command, purpose, since, time_max);

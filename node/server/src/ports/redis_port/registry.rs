@@ -57,6 +57,10 @@ pub(crate) struct Registry {
     pub(super) tracking: Mutex<TrackingTable>,
     pub(super) watches: Mutex<Watches>,
     pub(super) waiting: WaitQueues,
+    /// Locked by the timer that wakes the waiters of held keys.
+    pub(super) hold_timer: Arc<tokio::sync::Mutex<()>>,
+    /// Locked by the RESTORE that runs in steps.
+    pub(super) restoring: tokio::sync::Mutex<()>,
     pub(crate) usage: Arc<Usage>,
     pub(super) samples: Samples,
     pub(super) topology: Topology,
@@ -84,6 +88,8 @@ impl Registry {
             tracking: Mutex::default(),
             watches: Mutex::default(),
             waiting: WaitQueues::default(),
+            hold_timer: Arc::default(),
+            restoring: tokio::sync::Mutex::default(),
             usage: Arc::default(),
             samples: Samples::default(),
             topology: Topology::default(),

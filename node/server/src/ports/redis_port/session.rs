@@ -321,6 +321,11 @@ impl ProtocolSession for Session {
             parts.lane.wait_for_client(now);
         }
         self.runners.log.pops.check(parts, now);
+        if parts.lane.is_held() {
+            // Its wait has a limit of its own, and must not shorten the time for its commit.
+            parts.replies.clock.restart(now);
+        }
+        parts.lane.expire_held(now, parts.context.held_time_max());
         if parts.replies.slots.len() > 0
             && !keeps_waiting(&parts.context, parts.replies.clock.since(), now)
             && parts.replies.clock.is_over(now)

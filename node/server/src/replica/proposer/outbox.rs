@@ -344,6 +344,11 @@ impl<W, R> Outbox<W, R> {
             || self.window.takes_long_for(self.bytes)
     }
 
+    /// The bytes of the commands without an answer.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Sub-batches that were closed and wait for their answer.
     pub(crate) fn unanswered_count(&self) -> usize {
         self.closed.len()

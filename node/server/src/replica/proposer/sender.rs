@@ -13,10 +13,11 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{BusError, NodeId, PeerBus, PeerClass};
+use kelp_raft::{BusError, LogIndex, NodeId, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
 
 use super::gather::Gather;
+use super::holds::credit_of;
 use super::outbox::{Attempt, AttemptFailure, WriteRefusal};
 use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
@@ -41,6 +42,8 @@ struct Sender {
     route: Option<LeaderLocation>,
     retry_at: Option<Monotonic>,
     gather: Gather,
+    /// The entry of the newest answer, now and at the last tick.
+    answered: [Option<LogIndex>; 2],
     in_flight: FuturesUnordered<Submission>,
 }
 
@@ -53,6 +56,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
         route,
         retry_at: None,
         gather: Gather::default(),
+        answered: [None; 2],
         in_flight: FuturesUnordered::new(),
     };
     let mut leader_changes = sender.replica.leadership.changes();
@@ -132,6 +136,7 @@ impl Sender {
     fn take_result(&mut self, attempt: &Attempt, result: SubmitResult) {
         let failure = match result {
             Ok((outcome, index)) => {
+                self.answered[0] = Some(index);
                 let answered = self
                     .replica
                     .proposer
@@ -177,6 +182,7 @@ impl Sender {
             self.route = route;
             self.retry_at = None;
             self.replica.proposer.lock().rewind();
+            self.replica.proposer.holds.clear();
         }
     }
 
@@ -193,6 +199,10 @@ impl Sender {
                 .refuse_unsent(WriteRefusal::NoLeader, now);
         }
         self.replica.proposer.count_unanswered();
+        let holds = &self.replica.proposer.holds;
+        holds.expire(now);
+        holds.grant(credit_of(&self.replica, self.answered[1]));
+        self.answered[1] = self.answered[0];
     }
 }
 

@@ -2,6 +2,7 @@
 //! A connection that ends also gives up its unsent pops.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kelp_seams::{Monotonic, mutant};
 
@@ -25,6 +26,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Refuses waiting requests that are past their deadline, or all of them without a leader.
     pub(crate) fn expire(&mut self, now: Monotonic) {
+        self.expire_held(now, Duration::MAX);
         let is_leaderless = self.replica.leadership.is_lost();
         let mut refused = Vec::new();
         let mut keep = |mark: M, deadline: Monotonic, late: LaneRefusal| {

@@ -111,7 +111,11 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn submit_requests(&mut self) -> bool {
         // The view of an earlier read that waits for its round could otherwise contain these writes.
-        if self.rounds.overlap(Footprint::Everything) {
+        if self.rounds.overlap(Footprint::Everything)
+            || !self
+                .holding
+                .admits(&self.replica, &self.mailbox, &self.group.commands)
+        {
             return false;
         }
         assert!(

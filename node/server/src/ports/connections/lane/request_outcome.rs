@@ -26,6 +26,8 @@ pub(crate) enum LaneRefusal {
     LateDisk,
     /// The deadline of a write has passed while it waited for an earlier read, or for the proposer.
     LateWrite,
+    /// A write has waited too long for a held key or for eviction.
+    Held,
     /// This node skipped the state that the piggybacked read had to see.
     PiggybackLost,
 }
@@ -45,6 +47,9 @@ impl LaneRefusal {
             Self::LateWrite => {
                 "deadline passed while the write waited in this node for those before it; it was not \
                  executed, try again"
+            }
+            Self::Held => {
+                "a write waited too long for a copy of its key, or for eviction; not executed"
             }
             Self::PiggybackLost => {
                 "this node passed over the state that the read waited for; try again"

@@ -36,7 +36,7 @@ pub(crate) async fn dispatch(context: Arc<RedisContext>) {
             continue;
         }
         let (shared, lines) = (Arc::clone(&context), changed.clone());
-        let admitted = context
+        let mut admitted = context
             .on_disk(move || admit(&shared, &view, served, &lines))
             .await
             .unwrap_or_else(|error| {
@@ -46,6 +46,7 @@ pub(crate) async fn dispatch(context: Arc<RedisContext>) {
                 }
                 Vec::new()
             });
+        admitted.retain(|(waiter, reply)| reply.is_some() || !context.stays_blocked(&waiter.call));
         // All numbers first, so that the pops reach the log in the order of their waiters.
         let tries = join_all(admitted.iter().map(next_try)).await;
         let served = admitted

@@ -1,4 +1,5 @@
-//! The `*STORE` commands. A small one is pipelined like any write; a large one runs alone, in steps.
+//! The commands that write a whole key, such as RENAME, RESTORE and ZUNIONSTORE. A small one is
+//! pipelined like any write; a large one runs alone, in steps.
 //!
 //! The size comes from a trial on the node's newest state, which lacks the writes in flight. These
 //! must be unable to make a source large. Otherwise the command first waits for them.
@@ -7,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::CachedRequest;
-use kelp_redis::command::Command;
+use kelp_redis::command::{Command, Staging};
 use kelp_redis::route::Route;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::{Overlay, Reply};
@@ -17,12 +18,16 @@ use super::parts::Parts;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::steps::bytes_in;
 
 /// Commands of this size together add a small part of what one command may store.
 const IN_FLIGHT_BYTES_MAX: usize = 256 << 10;
 
 /// The work of the trials for the commands in flight: about 20 ms, and 15,000 stored elements.
 const TRIAL_WORK_MAX: u64 = 16 << 20;
+
+/// What a byte of a renamed or copied key counts towards that.
+const TRANSFER_BYTE_WORK: u64 = 16;
 
 /// Only the last command of a pipeline can continue in steps.
 pub(crate) const GROWN: &str =
@@ -36,7 +41,7 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    /// Sees each command. A few bytes of a script or of RENAME can make a key of any size.
+    /// Sees each command. A few bytes of a script or of SORT can make a key of any size.
     #[inline]
     pub(crate) fn note(&mut self, command: &Command, bytes: usize, is_queued: bool) {
         if self.knows_sizes {
@@ -53,6 +58,12 @@ impl Staged {
 
     pub(crate) fn start(&mut self, parts: &mut Parts, mark: Mark, words: Vec<Bytes>) {
         let call = parts.connection.single_call(words);
+        if call.staging() == Some(Staging::Payload) {
+            if mark.bytes <= IN_FLIGHT_BYTES_MAX {
+                return hand_to_log(parts, mark, call);
+            }
+            return store_alone(parts, mark, call);
+        }
         if !parts.lane.is_writing() {
             self.trial_work = 0;
         }
@@ -83,16 +94,16 @@ impl Staged {
         if self.knows_sizes {
             return hand_to_log(parts, mark, call);
         }
-        let context = Arc::clone(&parts.context);
-        let stored = async move { context.store(&call).await };
-        parts.reply_alone(mark, stored, Parts::executed);
+        store_alone(parts, mark, call);
     }
 
     /// Whether it succeeds within a small budget, on what is in memory.
     fn is_small(&mut self, parts: &mut Parts, call: &Call) -> bool {
+        // Only the source counts: a write in flight may free the destination.
+        let size = (call.staging() == Some(Staging::Transfer)).then(|| call.size_request());
         let trial = CachedRequest {
             database: call.database,
-            request: &call.request,
+            request: size.as_ref().unwrap_or(&call.request),
             seed: parts.context.next_seed(),
             rights: None,
             trial: None,
@@ -101,8 +112,16 @@ impl Staged {
         let Ok(outcome) = view.execute_cached(trial, &mut Overlay::default()) else {
             return false;
         };
-        self.trial_work += outcome.work;
+        let bytes = size.map_or(0, |_| bytes_in(&outcome.reply));
+        let transfer_work = bytes.saturating_mul(TRANSFER_BYTE_WORK).min(TRIAL_WORK_MAX);
+        self.trial_work += outcome.work + transfer_work;
         parts.time_slice.add(outcome.work);
-        !matches!(outcome.reply, Reply::Error(_))
+        transfer_work < TRIAL_WORK_MAX && !matches!(outcome.reply, Reply::Error(_))
     }
+}
+
+fn store_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+    let context = Arc::clone(&parts.context);
+    let stored = async move { context.store(&call).await };
+    parts.reply_alone(mark, stored, Parts::executed);
 }

@@ -32,6 +32,11 @@ impl ReplyClock {
         self.time_max = REPLY_TIME_MAX;
     }
 
+    /// Like `begin`, and keeps an extended timeout.
+    pub(crate) fn restart(&mut self, now: Monotonic) {
+        self.since = now;
+    }
+
     /// Since when the client waits.
     pub(crate) fn since(&self) -> Monotonic {
         self.since

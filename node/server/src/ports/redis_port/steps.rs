@@ -1,0 +1,199 @@
+//! Runs a command that is too large for one log entry as a series of `kelp.stage`.
+//!
+//! Writes to its sources are held meanwhile. One that gets through, because it was already in flight
+//! or does not name its key, makes apply begin again (docs/adr/0077).
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::{COSTS_FEATURES, ReplyStatus};
+use kelp_redis::command::{Command, Staging};
+use kelp_redis::eviction::key_hash;
+use kelp_redis::rdb::split_payload;
+use kelp_redis::{Reply, Request};
+
+use super::RedisContext;
+use super::execute::{Call, Executed};
+use super::peers::bytes_of;
+use super::proposal::Purpose;
+use super::shard::outcome_at_owner;
+use crate::ports::failure::{Failure, Result};
+use crate::replica::proposer::holds::HOLD_TIME_MAX;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// About 200,000 set members, or a second.
+const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
+/// About as many short elements.
+const DIRECT_BYTES_MAX: u64 = 8 << 20;
+
+/// The pause before a restart doubles from this. Together they outlast the writes in flight.
+const RESTART_PAUSE: Duration = Duration::from_millis(10);
+const RESTARTS_MAX: u32 = 8;
+/// After this many restarts all scripts are held, because one may write a key that it does not name.
+const RESTARTS_WITH_SCRIPTS: u32 = 3;
+
+const MODIFIED: &str = "TRYAGAIN a source was modified again and again while the command ran in steps; nothing was changed";
+
+/// The places of the state, and of the payload of RESTORE, in `kelp.stage`.
+const STATE: usize = 1;
+const PAYLOAD: usize = 5;
+
+impl Call {
+    pub(super) fn staging(&self) -> Option<Staging> {
+        Command::resolve(&self.request.commands[0]).ok()?.staging()
+    }
+
+    /// The request that estimates the bytes of its first key, for [`bytes_in`].
+    pub(super) fn size_request(&self) -> Request {
+        let key = self.request.commands[0][1].clone();
+        Request::command(
+            vec!["memory".into(), "usage".into(), key],
+            self.request.version,
+        )
+    }
+
+    /// The hashes of the keys that must not change between its steps.
+    fn sources(&self) -> BTreeSet<u64> {
+        let words = &self.request.commands[0];
+        let keys = Command::resolve(words).map_or(Vec::new(), |own| own.keys_of(words));
+        let sources = match self.staging() {
+            Some(Staging::Transfer) => keys.get(..1),
+            Some(Staging::Result) => keys.get(1..),
+            Some(Staging::Payload) | None => None,
+        };
+        let sources = sources.into_iter().flatten();
+        sources.map(|key| key_hash(self.database, key)).collect()
+    }
+}
+
+pub(super) fn bytes_in(reply: &Reply) -> u64 {
+    match reply {
+        Reply::Integer(bytes) => bytes.unsigned_abs(),
+        _ => 0,
+    }
+}
+
+impl RedisContext {
+    /// Runs a command of the route `Staged`, in steps if it would delay other writes for long.
+    pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
+        if self.is_long(call).await?
+            && let Some(executed) = self.stage(call).await?
+        {
+            return Ok(executed);
+        }
+        let outcome = self.outcome_of(call, Purpose::Command).await?;
+        // Little work can still be too many bytes for apply, which a trial does not limit.
+        if let WriteOutcome::Done { reply, .. } = &outcome
+            && reply.status == ReplyStatus::TransactionTooLarge
+            && let Some(executed) = self.stage(call).await?
+        {
+            return Ok(executed);
+        }
+        self.executed(outcome, Purpose::Command).await
+    }
+
+    /// Returns `None` for a command that has no steps.
+    pub(super) async fn stage(&self, call: &Call) -> Result<Option<Executed>> {
+        if call.request.is_transaction {
+            return Ok(None);
+        }
+        let mut step = call.clone();
+        step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
+        if call.staging() == Some(Staging::Payload) {
+            return self.restore(step).await;
+        }
+        let (replica, sources) = (self.replica(), call.sources());
+        let (hold, until) = (
+            replica.proposer.holds.begin(),
+            replica.clock.monotonic() + HOLD_TIME_MAX,
+        );
+        let mut restart_count = 0;
+        loop {
+            let has_time = replica.clock.monotonic() < until;
+            // Before each step, because a change of the leader ends it.
+            if has_time && replica.raft.features() >= COSTS_FEATURES {
+                hold.keys(
+                    sources.clone(),
+                    restart_count >= RESTARTS_WITH_SCRIPTS,
+                    until,
+                );
+            }
+            let had_begun = !step.request.commands[0][STATE].is_empty();
+            if let ControlFlow::Break(executed) = self.step(&mut step).await? {
+                return Ok(executed);
+            }
+            if had_begun && step.request.commands[0][STATE].is_empty() {
+                if restart_count == RESTARTS_MAX || !has_time {
+                    return Ok(Some(call.answered(&Reply::Error(MODIFIED.into()))));
+                }
+                tokio::time::sleep(RESTART_PAUSE * (1 << restart_count)).await;
+                restart_count += 1;
+            }
+        }
+    }
+
+    async fn is_long(&self, call: &Arc<Call>) -> Result<bool> {
+        let raft = &self.replica().raft;
+        match call.staging() {
+            Some(Staging::Payload) => Ok(true),
+            Some(Staging::Transfer) => {
+                // In one entry, RENAME needs neither holds nor space.
+                let is_full = call.request.is_disk_full
+                    || raft.redis_settings().is_some_and(|own| own.is_full);
+                if is_full || raft.features() < COSTS_FEATURES {
+                    return Ok(false);
+                }
+                let (view, database, request) =
+                    (raft.state().view(), call.database, call.size_request());
+                let size = self.on_disk(move || view.redis(0)?.execute(database, &request));
+                Ok(bytes_in(&size.await?.reply) > DIRECT_BYTES_MAX)
+            }
+            Some(Staging::Result) | None => match self.trial(call).await {
+                Err(error) if error.is_too_large() => Ok(true),
+                trial => trial.map(|own| own.is_over_budget || own.work > DIRECT_WORK_MAX),
+            },
+        }
+    }
+
+    /// Sends the payload in parts. An empty one ends them.
+    async fn restore(&self, mut step: Call) -> Result<Option<Executed>> {
+        if self.replica().raft.features() < COSTS_FEATURES {
+            return Ok(None);
+        }
+        // It limits the memory of the parts.
+        let _permit = self.registry().restoring.lock().await;
+        let payload = step.request.commands[0][PAYLOAD].clone();
+        let Some(parts) = self.on_disk(move || Ok(split_payload(&payload))).await? else {
+            return Ok(None);
+        };
+        for part in parts.into_iter().chain([Bytes::new()]) {
+            step.request.commands[0][PAYLOAD] = part;
+            if let ControlFlow::Break(executed) = self.step(&mut step).await? {
+                return Ok(executed);
+            }
+        }
+        Err(malformed())
+    }
+
+    /// Executes a step, and makes it the next one.
+    async fn step(&self, step: &mut Call) -> Result<ControlFlow<Option<Executed>>> {
+        let outcome = Box::pin(outcome_at_owner(self, step, Purpose::Command)).await?;
+        let executed = self.executed(outcome, Purpose::Command).await?;
+        Ok(match Reply::decode(&mut executed.reply.clone()) {
+            Some(Reply::Null) => ControlFlow::Break(None),
+            Some(Reply::Push(state) | Reply::Array(state)) => {
+                step.request.commands[0][STATE] =
+                    state.first().and_then(bytes_of).ok_or_else(malformed)?;
+                ControlFlow::Continue(())
+            }
+            _ => ControlFlow::Break(Some(executed)),
+        })
+    }
+}
+
+fn malformed() -> Failure {
+    Failure::of("ERR malformed staging reply")
+}

@@ -1,0 +1,283 @@
+//! Keeps writes of clients back before they reach the outbox (docs/adr/0077).
+//!
+//! ```text
+//! it names a source of a command that runs in steps   it waits until that hold ends
+//! it adds data, and the node's credit is used up      it waits for credit, in order of arrival
+//! ```
+//!
+//! The write stays with its connection, where it can still be refused. No result depends on a hold:
+//! apply notices a changed source by itself. So holds are leases in memory ([`notice`]).
+
+mod credit;
+mod effects;
+pub(crate) mod notice;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use kelp_raft::NodeId;
+use kelp_seams::Monotonic;
+use tokio::sync::Notify;
+
+use crate::base::lock::lock;
+pub(super) use credit::credit_of;
+use effects::Effects;
+use notice::{LEASE, Notice};
+
+/// A command holds its keys for at most this long, in which it copies millions of elements.
+pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// What keeps writes back on this node.
+#[derive(Default)]
+pub(crate) struct Holds {
+    /// Whether any write may have to wait; read without the lock.
+    is_active: AtomicBool,
+    state: Mutex<State>,
+    /// Notified when the other nodes need a new notice.
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Each with its end.
+    notices: BTreeMap<Holder, (Notice, Monotonic)>,
+    hold_count: u64,
+    /// The bytes of commands that may still be proposed. `None`: writes are not paced.
+    credit: Option<u64>,
+    /// In order of arrival, and at most one of each connection.
+    waits: Vec<Weak<Wait>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Holder {
+    Own(u64),
+    Peer(NodeId),
+}
+
+/// A held write's place in the queue. Dropping it leaves the queue.
+pub(crate) struct Wait {
+    /// The credit that it needs; `None` if it waits for a key.
+    bytes: Option<u64>,
+    is_over: AtomicBool,
+    waker: Waker,
+}
+
+/// A task's part of this node's notice, until it is dropped.
+pub(crate) struct Hold<'a> {
+    holds: &'a Holds,
+    holder: Holder,
+}
+
+impl Holds {
+    #[inline]
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Relaxed)
+    }
+
+    /// Whether the encoded `commands` may be proposed now. If not, ask again with the same `wait`
+    /// once `waker` is woken.
+    pub(crate) fn admit(
+        &self,
+        commands: &[u8],
+        wait: &mut Option<Arc<Wait>>,
+        waker: &Waker,
+    ) -> bool {
+        if wait
+            .as_ref()
+            .is_some_and(|wait| !wait.is_over.load(Ordering::Acquire))
+        {
+            return false;
+        }
+        let has_paid = wait.take().is_some_and(|wait| wait.bytes.is_some());
+        let bytes = commands.len() as u64;
+        let mut state = lock(&self.state);
+        if !state.has_keys() && (has_paid || state.pay(bytes)) {
+            return true;
+        }
+        // A command may have megabytes.
+        drop(state);
+        let effects = Effects::of(commands);
+        let mut state = lock(&self.state);
+        let is_held = state.holds(&effects);
+        if !is_held && (has_paid || !effects.adds_data || state.pay(bytes)) {
+            return true;
+        }
+        let new = wait.insert(Arc::new(Wait {
+            bytes: (!is_held).then_some(bytes),
+            is_over: AtomicBool::new(false),
+            waker: waker.clone(),
+        }));
+        state.waits.push(Arc::downgrade(new));
+        false
+    }
+
+    /// Resolves when `commands` may be proposed. It must stay with the task that first polls it.
+    pub(crate) async fn admitted(&self, commands: &[u8]) {
+        let mut wait = None;
+        poll_fn(|task| {
+            if self.admit(commands, &mut wait, task.waker()) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    pub(crate) fn has_keys(&self) -> bool {
+        self.is_active() && lock(&self.state).has_keys()
+    }
+
+    /// Whether `commands` would wait for a key.
+    pub(crate) fn holds_key_of(&self, commands: &[u8]) -> bool {
+        let effects = Effects::of(commands);
+        lock(&self.state).holds(&effects)
+    }
+
+    /// A hold without any effect yet.
+    pub(crate) fn begin(&self) -> Hold<'_> {
+        let mut state = lock(&self.state);
+        state.hold_count += 1;
+        Hold {
+            holds: self,
+            holder: Holder::Own(state.hold_count),
+        }
+    }
+
+    fn receive(&self, from: NodeId, notice: Notice, now: Monotonic) {
+        self.set(Holder::Peer(from), notice, now + LEASE);
+    }
+
+    /// Ends the holds whose time is over.
+    pub(super) fn expire(&self, now: Monotonic) {
+        self.remove(&|_, until| until <= now);
+    }
+
+    /// Ends all holds, when the leader changes or is lost.
+    pub(super) fn clear(&self) {
+        self.remove(&|_, _| true);
+    }
+
+    /// Replaces the credit. The writes that wait get it first.
+    pub(super) fn grant(&self, credit: Option<u64>) {
+        let mut state = lock(&self.state);
+        state.credit = credit;
+        self.release(&mut state, false);
+    }
+
+    /// See [`Notice::exempt_bytes`].
+    fn exempt_bytes(&self) -> u64 {
+        let state = lock(&self.state);
+        let all = state.notices.values().map(|(own, _)| own.exempt_bytes);
+        all.max().unwrap_or(0)
+    }
+
+    /// All that the tasks of this node hold.
+    fn own_notice(&self) -> Notice {
+        let mut all = Notice::default();
+        for (holder, (notice, _)) in &lock(&self.state).notices {
+            if matches!(holder, Holder::Own(_)) {
+                all.keys.extend(&notice.keys);
+                all.holds_scripts |= notice.holds_scripts;
+                all.exempt_bytes = all.exempt_bytes.max(notice.exempt_bytes);
+            }
+        }
+        all
+    }
+
+    fn set(&self, holder: Holder, notice: Notice, until: Monotonic) {
+        let mut state = lock(&self.state);
+        let old = state.notices.remove(&holder).unwrap_or_default().0;
+        let has_changed = old != notice;
+        state.notices.insert(holder, (notice, until));
+        if has_changed {
+            self.release(&mut state, true);
+            if matches!(holder, Holder::Own(_)) {
+                self.changed.notify_one();
+            }
+        }
+    }
+
+    fn remove(&self, ends: &dyn Fn(Holder, Monotonic) -> bool) {
+        let mut state = lock(&self.state);
+        let count = state.notices.len();
+        state
+            .notices
+            .retain(|holder, (_, until)| !ends(*holder, *until));
+        if state.notices.len() < count {
+            self.release(&mut state, true);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Wakes the writes that have credit now, and with `has_other_keys` those that wait for a key.
+    fn release(&self, state: &mut State, has_other_keys: bool) {
+        let is_active = state.credit.is_some() || state.has_keys();
+        self.is_active.store(is_active, Ordering::Relaxed);
+        for wait in std::mem::take(&mut state.waits)
+            .iter()
+            .filter_map(Weak::upgrade)
+        {
+            if wait.bytes.map_or(has_other_keys, |bytes| state.pay(bytes)) {
+                wait.is_over.store(true, Ordering::Release);
+                wait.waker.wake_by_ref();
+            } else {
+                state.waits.push(Arc::downgrade(&wait));
+            }
+        }
+    }
+}
+
+impl Hold<'_> {
+    /// Holds the writes to the keys with these hashes on all nodes.
+    pub(crate) fn keys(&self, keys: BTreeSet<u64>, holds_scripts: bool, until: Monotonic) {
+        let notice = Notice {
+            keys,
+            holds_scripts,
+            exempt_bytes: 0,
+        };
+        self.holds.set(self.holder, notice, until);
+    }
+
+    /// Sets [`Notice::exempt_bytes`] on all nodes.
+    pub(crate) fn exempt(&self, exempt_bytes: u64) {
+        let notice = Notice {
+            exempt_bytes,
+            ..Notice::default()
+        };
+        self.holds
+            .set(self.holder, notice, Monotonic::from_nanos(u64::MAX));
+    }
+}
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        self.holds.remove(&|holder, _| holder == self.holder);
+    }
+}
+
+impl State {
+    fn has_keys(&self) -> bool {
+        self.notices.values().any(|(own, _)| !own.keys.is_empty())
+    }
+
+    fn holds(&self, effects: &Effects) -> bool {
+        self.notices.values().any(|(notice, _)| {
+            (notice.holds_scripts && effects.has_script)
+                || effects.keys.iter().any(|key| notice.keys.contains(key))
+        })
+    }
+
+    /// Any credit is enough for one write, so that a large one does not wait for ever.
+    fn pay(&mut self, bytes: u64) -> bool {
+        let has_credit = self.credit != Some(0);
+        self.credit = self.credit.map(|credit| credit.saturating_sub(bytes));
+        has_credit
+    }
+}

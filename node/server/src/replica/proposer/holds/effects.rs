@@ -1,0 +1,84 @@
+//! Reads from the encoded commands of either port what decides whether they wait.
+
+use bytes::Bytes;
+use kelp_raft::access::Credential;
+use kelp_raft::{CommandHead, Commands, OperationRef};
+use kelp_redis::Request;
+use kelp_redis::command::Command;
+use kelp_redis::eviction::key_hash;
+use kelp_redis::route::Route;
+use kelp_redis::table::Flag;
+
+#[derive(Default)]
+pub(super) struct Effects {
+    /// The hashes of the keys that the writes name.
+    pub(super) keys: Vec<u64>,
+    pub(super) adds_data: bool,
+    /// A script may also write keys that it does not name.
+    pub(super) has_script: bool,
+}
+
+impl Effects {
+    /// A malformed command has none: apply refuses it.
+    pub(super) fn of(commands: &[u8]) -> Self {
+        let mut effects = Self::default();
+        for mut command in Commands::new(commands).flatten() {
+            command.head.flags &= !CommandHead::NUMBERED;
+            if let Some((_, command)) = Credential::detach(&command)
+                && let Ok(operation) = OperationRef::decode(&command)
+            {
+                effects.add(command.head.database, operation);
+            }
+        }
+        effects
+    }
+
+    fn add(&mut self, database: u8, operation: OperationRef<'_>) {
+        match operation {
+            OperationRef::Delete { key } | OperationRef::Expire { key, .. } => {
+                self.keys.push(key_hash(database, key));
+            }
+            OperationRef::Put { key, .. }
+            | OperationRef::Append { key, .. }
+            | OperationRef::Increment { key, .. }
+            | OperationRef::CompareAndSwap { key, .. } => {
+                self.keys.push(key_hash(database, key));
+                self.adds_data |= operation.may_add_data();
+            }
+            OperationRef::Batch(batch) => batch.parts().for_each(|part| self.add(database, part)),
+            OperationRef::Transaction(transaction) => {
+                for part in transaction
+                    .operations(true)
+                    .chain(transaction.operations(false))
+                {
+                    self.add(database, part);
+                }
+            }
+            OperationRef::Redis { request } => {
+                if let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) {
+                    self.add_request(database, &request);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Internal commands do not resolve, so put-backs and steps never wait.
+    fn add_request(&mut self, mut database: u8, request: &Request) {
+        for words in &request.commands {
+            let Ok(command) = Command::resolve(words) else {
+                continue;
+            };
+            let (command, words) = command.innermost(words);
+            database = command.selected_database(words).unwrap_or(database);
+            if command.may_write() {
+                let is_script = command.route == Route::ViewThenLog;
+                self.has_script |= is_script;
+                self.adds_data |=
+                    is_script || (command.has(Flag::DenyOom) && command.pop().is_none());
+                let keys = command.keys_of(words).into_iter();
+                self.keys.extend(keys.map(|key| key_hash(database, key)));
+            }
+        }
+    }
+}

@@ -1,0 +1,76 @@
+use bytes::{Bytes, BytesMut};
+use kelp_raft::Operation;
+use kelp_redis::Request;
+use kelp_redis::eviction::key_hash;
+use kelp_wire::RespVersion;
+
+use super::*;
+use crate::golden;
+
+fn admit(holds: &Holds, line: &'static str, wait: &mut Option<Arc<Wait>>) -> bool {
+    let words = line.split(' ').map(Bytes::from).collect();
+    let request = Request::command(words, RespVersion::V2).encode();
+    let mut commands = BytesMut::new();
+    Operation::Redis { request }
+        .command(0)
+        .encode_into(&mut commands);
+    holds.admit(&commands, wait, Waker::noop())
+}
+
+#[test]
+fn credit_goes_to_the_write_that_has_waited_longest() {
+    let (holds, mut first, mut second) = (Holds::default(), None, None);
+    holds.grant(Some(0));
+    assert!(!admit(&holds, "sadd a m", &mut first));
+    assert!(!admit(&holds, "sadd b m", &mut second));
+    for line in ["srem a m", "rpoplpush a b", "kelp.put-back lpush a m"] {
+        assert!(admit(&holds, line, &mut None), "{line}");
+    }
+    holds.grant(Some(1));
+    assert!(!admit(&holds, "sadd b m", &mut second));
+    assert!(admit(&holds, "sadd a m", &mut first));
+    assert!(!admit(&holds, "sadd a n", &mut first));
+    holds.grant(Some(1));
+    assert!(!admit(&holds, "sadd a n", &mut first));
+    assert!(admit(&holds, "sadd b m", &mut second));
+}
+
+#[test]
+fn a_hold_ends_with_its_time_its_leader_or_its_command() {
+    let (holds, end) = (Holds::default(), Monotonic::from_nanos(9));
+    let hold = holds.begin();
+    let take = |holds_scripts: bool| {
+        let mut wait = None;
+        hold.keys([key_hash(0, b"a")].into(), holds_scripts, end);
+        holds.expire(Monotonic::from_nanos(8));
+        assert!(!admit(&holds, "kelp.once id lpop a", &mut wait));
+        assert!(admit(&holds, "kelp.put-back lpush a m", &mut None));
+        assert_eq!(admit(&holds, "eval code 0", &mut None), !holds_scripts);
+        wait
+    };
+    let mut wait = take(false);
+    holds.expire(end);
+    assert!(admit(&holds, "lpop a", &mut wait));
+    wait = take(true);
+    holds.clear();
+    assert!(admit(&holds, "lpop a", &mut wait));
+    wait = take(false);
+    drop(hold);
+    assert!(admit(&holds, "lpop a", &mut wait));
+    assert!(!holds.is_active());
+}
+
+#[test]
+fn a_notice_has_its_recorded_form() {
+    let notice = Notice {
+        keys: [3].into(),
+        holds_scripts: true,
+        exempt_bytes: 2,
+    };
+    let body = notice.encode();
+    golden::check("holds_notice.bin", &body);
+    assert_eq!(Notice::decode(&body), Some(notice));
+    for malformed in [&body[..8], &body[..16], &[2; 9]] {
+        assert_eq!(Notice::decode(malformed), None);
+    }
+}
