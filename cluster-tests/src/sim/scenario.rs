@@ -11,6 +11,7 @@ mod differences;
 mod disks;
 mod elections;
 mod expiry;
+mod holds;
 mod members;
 mod old_disks;
 mod partition;
@@ -95,6 +96,7 @@ pub fn all() -> &'static [Scenario] {
         old_disks::LAST_ENTRY,
         upgrades::ROLLING,
         upgrades::CONVERSION,
+        holds::HELD_WRITES,
     ]
 }
 

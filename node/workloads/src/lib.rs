@@ -130,7 +130,7 @@ pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
     all()
         .into_iter()
         .chain(redis_port::timed())
-        .chain([redis_port::jobs()])
+        .chain([redis_port::jobs(), redis_port::holds()])
         .find(|workload| workload.name() == name)
 }
 

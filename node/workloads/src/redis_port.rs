@@ -7,6 +7,7 @@ mod call;
 mod cycles;
 mod expiring;
 mod fresh;
+mod holds;
 mod lists;
 mod locks;
 mod mutexes;
@@ -56,6 +57,11 @@ pub fn all() -> Vec<Arc<dyn Workload>> {
 /// The workload of large writes.
 pub(crate) fn fresh() -> Arc<dyn Workload> {
     Arc::new(Runner::<fresh::Fresh>::default())
+}
+
+/// The workload of copies in steps and of eviction.
+pub(crate) fn holds() -> Arc<dyn Workload> {
+    Arc::new(Runner::<holds::Holds>::default())
 }
 
 /// The workload of workers that may lose no job, for clusters with shards.
