@@ -25,16 +25,15 @@
 //! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
 //! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
 //! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
-//! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables |
+//! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables; the peer message `holds` |
 
 use kelp_storage::SstableFormat;
-
-use crate::state::INDEXED_HEAD_BYTES;
 
 use crate::model::{
     COMMAND_BYTES_MAX, CommandOpcode, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
     VALUE_BYTES_MAX,
 };
+use crate::state::INDEXED_HEAD_BYTES;
 
 /// The version of a group that was never raised.
 pub(crate) const FIRST: u32 = 1;
