@@ -15,7 +15,18 @@ const WORK_MAX: u64 = 1 << 20;
 pub const EXAMPLES: &str = concat!(
     include_str!("../../../raft/redis/testdata/examples.txt"),
     include_str!("../../../raft/redis/testdata/examples_segments.txt"),
+    include_str!("../../../raft/redis/testdata/examples_19.txt"),
 );
+
+/// A string in segments, a list that may get pages, and a group with its index by time.
+const LATER_LAYOUTS: &str = "setrange big 70000 text
+setbit big 9 1
+rpush long 1 2 3 200 250
+linsert long after 200 x
+xadd jobs 1 f v
+xgroup create jobs g 0
+xreadgroup group g one claim 0 streams jobs >
+";
 
 /// Executes requests on a store in memory.
 #[derive(Clone)]
@@ -85,7 +96,7 @@ impl Server {
                 server.call(command);
             }
         }
-        for command in commands(b"setrange big 70000 text\nsetbit big 9 1\n") {
+        for command in commands(LATER_LAYOUTS.as_bytes()) {
             server.call(command);
         }
         server
