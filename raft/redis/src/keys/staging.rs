@@ -146,7 +146,7 @@ pub(super) fn reclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
         };
         if is_orphan(prefix, context.environment.clock, get)? {
             // Many small orphans must not each leave a range tombstone.
-            let may_be_few = context.has_features(crate::COSTS_FEATURES);
+            let may_be_few = context.has_features(COSTS_FEATURES);
             let row_count = if may_be_few { 0 } else { u64::MAX };
             context.delete_span(prefix_span(prefix.clone()), row_count)?;
             count += 1;

@@ -125,7 +125,7 @@ pub(crate) fn add_part(
                 Element::Scored(name, score)
                     if !score.is_nan() && collection.member(context, &name)?.is_none() =>
                 {
-                    items.push((name, score))
+                    items.push((name, score));
                 }
                 _ => return Err(BAD_FORMAT),
             }

@@ -48,12 +48,9 @@ impl Replaced {
     #[inline]
     pub(super) fn write(&mut self, hash: u64, key: &[u8], record: Option<&Bytes>) {
         match record {
-            // Only a Redis command writes such a record, and that deletes the rows of the old one.
-            Some(record) if record.first() != Some(&(Kind::String as u8)) => {
-                if names_rows(record) {
-                    self.add_owner(hash);
-                }
-            }
+            Some(record) if names_rows(record) => self.add_owner(hash),
+            // Only a Redis command writes another type, and that deletes the rows of the old record.
+            Some(record) if record.first() != Some(&(Kind::String as u8)) => {}
             _ if self.known.contains(hash) => self.matching.push(hash, key),
             _ if !self.is_complete => self.unknown.push(hash, key),
             _ => {}

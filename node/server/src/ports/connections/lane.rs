@@ -192,6 +192,15 @@ impl<M: Copy, R> Lane<M, R> {
         });
     }
 
+    /// Whether a read may start although writes of other keys are held before it.
+    fn passes_hold(&self, footprint: Footprint) -> bool {
+        let overlaps = |held: &Held<M, R>| match held {
+            Held::Write(write) => write.footprint.overlaps(footprint),
+            Held::Read(job) => job.footprint.overlaps(footprint),
+        };
+        self.holding.wait.is_some() && self.group.is_empty() && !self.held.iter().any(overlaps)
+    }
+
     fn queue_read(&mut self, job: ReadJob<M, R>) {
         // A held request may be a write that this read must see, so the read queues behind it.
         let held = if self.submit_earlier() || self.passes_hold(job.footprint) {

@@ -11,6 +11,7 @@ use kelp_seams::Monotonic;
 use super::RedisContext;
 use super::answer::{apply_failure, needs_upgrade, outcome_failure};
 use super::execute::{Call, Executed};
+use super::held::pass_holds;
 use super::node::clients::Client;
 use super::outage::{WAIT_TIME_MAX, in_time, keeps_waiting, timed_out};
 use super::pops::outlast;
@@ -70,7 +71,7 @@ impl RedisContext {
             }
         }
         if replica.proposer.holds.is_active() {
-            Box::pin(self.pass_holds(&command)).await?;
+            Box::pin(pass_holds(self, &command)).await?;
         }
         let since = replica.clock.monotonic();
         loop {

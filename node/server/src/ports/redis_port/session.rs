@@ -23,6 +23,7 @@ use kelp_wire::{RespLimits, RespParser, RespStep, Status};
 use super::RedisContext;
 use super::connection::Input;
 use super::connection::login::Login;
+use super::held::held_time_max;
 use super::listener::{PortMode, ServerKind};
 use super::messages::Messages;
 use super::outage::keeps_waiting;
@@ -325,7 +326,7 @@ impl ProtocolSession for Session {
             // Its wait has a limit of its own, and must not shorten the time for its commit.
             parts.replies.clock.restart(now);
         }
-        parts.lane.expire_held(now, parts.context.held_time_max());
+        parts.lane.expire_held(now, held_time_max(&parts.context));
         if parts.replies.slots.len() > 0
             && !keeps_waiting(&parts.context, parts.replies.clock.since(), now)
             && parts.replies.clock.is_over(now)

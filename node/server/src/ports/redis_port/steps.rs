@@ -76,122 +76,123 @@ pub(super) fn bytes_in(reply: &Reply) -> u64 {
     }
 }
 
-impl RedisContext {
-    /// Runs a command of the route `Staged`, in steps if it would delay other writes for long.
-    pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
-        if self.is_long(call).await?
-            && let Some(executed) = self.stage(call).await?
-        {
+/// Runs a command of the route `Staged`, in steps if it would delay other writes for long.
+pub(super) async fn store(context: &RedisContext, call: &Arc<Call>) -> Result<Executed> {
+    if is_long(context, call).await?
+        && let Some(executed) = stage(context, call).await?
+    {
+        return Ok(executed);
+    }
+    let outcome = context.outcome_of(call, Purpose::Command).await?;
+    // Little work can still be too many bytes for apply, which a trial does not limit.
+    if let WriteOutcome::Done { reply, .. } = &outcome
+        && reply.status == ReplyStatus::TransactionTooLarge
+        && let Some(executed) = stage(context, call).await?
+    {
+        return Ok(executed);
+    }
+    context.executed(outcome, Purpose::Command).await
+}
+
+/// Returns `None` for a command that has no steps.
+pub(super) async fn stage(context: &RedisContext, call: &Call) -> Result<Option<Executed>> {
+    if call.request.is_transaction {
+        return Ok(None);
+    }
+    let mut step = call.clone();
+    step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
+    if call.staging() == Some(Staging::Payload) {
+        return restore(context, step).await;
+    }
+    let (replica, sources) = (context.replica(), call.sources());
+    let (hold, until) = (
+        replica.proposer.holds.begin(),
+        replica.clock.monotonic() + HOLD_TIME_MAX,
+    );
+    let mut restart_count = 0;
+    loop {
+        let has_time = replica.clock.monotonic() < until;
+        // Before each step, because a change of the leader ends it.
+        if has_time && replica.raft.features() >= COSTS_FEATURES {
+            hold.keys(
+                sources.clone(),
+                restart_count >= RESTARTS_WITH_SCRIPTS,
+                until,
+            );
+        }
+        let had_begun = !step.request.commands[0][STATE].is_empty();
+        if let ControlFlow::Break(executed) = take_step(context, &mut step).await? {
             return Ok(executed);
         }
-        let outcome = self.outcome_of(call, Purpose::Command).await?;
-        // Little work can still be too many bytes for apply, which a trial does not limit.
-        if let WriteOutcome::Done { reply, .. } = &outcome
-            && reply.status == ReplyStatus::TransactionTooLarge
-            && let Some(executed) = self.stage(call).await?
-        {
+        if had_begun && step.request.commands[0][STATE].is_empty() {
+            if restart_count == RESTARTS_MAX || !has_time {
+                return Ok(Some(call.answered(&Reply::Error(MODIFIED.into()))));
+            }
+            tokio::time::sleep(RESTART_PAUSE * (1 << restart_count)).await;
+            restart_count += 1;
+        }
+    }
+}
+
+async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
+    let raft = &context.replica().raft;
+    match call.staging() {
+        Some(Staging::Payload) => Ok(true),
+        Some(Staging::Transfer) => {
+            // In one entry, RENAME needs neither holds nor space.
+            let is_full =
+                call.request.is_disk_full || raft.redis_settings().is_some_and(|own| own.is_full);
+            if is_full || raft.features() < COSTS_FEATURES {
+                return Ok(false);
+            }
+            let (view, database, request) =
+                (raft.state().view(), call.database, call.size_request());
+            let size = context.on_disk(move || view.redis(0)?.execute(database, &request));
+            Ok(bytes_in(&size.await?.reply) > DIRECT_BYTES_MAX)
+        }
+        Some(Staging::Result) | None => match context.trial(call).await {
+            Err(error) if error.is_too_large() => Ok(true),
+            trial => trial.map(|own| own.is_over_budget || own.work > DIRECT_WORK_MAX),
+        },
+    }
+}
+
+/// Sends the payload in parts. An empty one ends them.
+async fn restore(context: &RedisContext, mut step: Call) -> Result<Option<Executed>> {
+    if context.replica().raft.features() < COSTS_FEATURES {
+        return Ok(None);
+    }
+    // It limits the memory of the parts.
+    let _permit = context.registry().restoring.lock().await;
+    let payload = step.request.commands[0][PAYLOAD].clone();
+    let Some(parts) = context.on_disk(move || Ok(split_payload(&payload))).await? else {
+        return Ok(None);
+    };
+    for part in parts.into_iter().chain([Bytes::new()]) {
+        step.request.commands[0][PAYLOAD] = part;
+        if let ControlFlow::Break(executed) = take_step(context, &mut step).await? {
             return Ok(executed);
         }
-        self.executed(outcome, Purpose::Command).await
     }
+    Err(malformed())
+}
 
-    /// Returns `None` for a command that has no steps.
-    pub(super) async fn stage(&self, call: &Call) -> Result<Option<Executed>> {
-        if call.request.is_transaction {
-            return Ok(None);
+/// Executes a step, and makes it the next one.
+async fn take_step(
+    context: &RedisContext,
+    step: &mut Call,
+) -> Result<ControlFlow<Option<Executed>>> {
+    let outcome = Box::pin(outcome_at_owner(context, step, Purpose::Command)).await?;
+    let executed = context.executed(outcome, Purpose::Command).await?;
+    Ok(match Reply::decode(&mut executed.reply.clone()) {
+        Some(Reply::Null) => ControlFlow::Break(None),
+        Some(Reply::Push(state) | Reply::Array(state)) => {
+            step.request.commands[0][STATE] =
+                state.first().and_then(bytes_of).ok_or_else(malformed)?;
+            ControlFlow::Continue(())
         }
-        let mut step = call.clone();
-        step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
-        if call.staging() == Some(Staging::Payload) {
-            return self.restore(step).await;
-        }
-        let (replica, sources) = (self.replica(), call.sources());
-        let (hold, until) = (
-            replica.proposer.holds.begin(),
-            replica.clock.monotonic() + HOLD_TIME_MAX,
-        );
-        let mut restart_count = 0;
-        loop {
-            let has_time = replica.clock.monotonic() < until;
-            // Before each step, because a change of the leader ends it.
-            if has_time && replica.raft.features() >= COSTS_FEATURES {
-                hold.keys(
-                    sources.clone(),
-                    restart_count >= RESTARTS_WITH_SCRIPTS,
-                    until,
-                );
-            }
-            let had_begun = !step.request.commands[0][STATE].is_empty();
-            if let ControlFlow::Break(executed) = self.step(&mut step).await? {
-                return Ok(executed);
-            }
-            if had_begun && step.request.commands[0][STATE].is_empty() {
-                if restart_count == RESTARTS_MAX || !has_time {
-                    return Ok(Some(call.answered(&Reply::Error(MODIFIED.into()))));
-                }
-                tokio::time::sleep(RESTART_PAUSE * (1 << restart_count)).await;
-                restart_count += 1;
-            }
-        }
-    }
-
-    async fn is_long(&self, call: &Arc<Call>) -> Result<bool> {
-        let raft = &self.replica().raft;
-        match call.staging() {
-            Some(Staging::Payload) => Ok(true),
-            Some(Staging::Transfer) => {
-                // In one entry, RENAME needs neither holds nor space.
-                let is_full = call.request.is_disk_full
-                    || raft.redis_settings().is_some_and(|own| own.is_full);
-                if is_full || raft.features() < COSTS_FEATURES {
-                    return Ok(false);
-                }
-                let (view, database, request) =
-                    (raft.state().view(), call.database, call.size_request());
-                let size = self.on_disk(move || view.redis(0)?.execute(database, &request));
-                Ok(bytes_in(&size.await?.reply) > DIRECT_BYTES_MAX)
-            }
-            Some(Staging::Result) | None => match self.trial(call).await {
-                Err(error) if error.is_too_large() => Ok(true),
-                trial => trial.map(|own| own.is_over_budget || own.work > DIRECT_WORK_MAX),
-            },
-        }
-    }
-
-    /// Sends the payload in parts. An empty one ends them.
-    async fn restore(&self, mut step: Call) -> Result<Option<Executed>> {
-        if self.replica().raft.features() < COSTS_FEATURES {
-            return Ok(None);
-        }
-        // It limits the memory of the parts.
-        let _permit = self.registry().restoring.lock().await;
-        let payload = step.request.commands[0][PAYLOAD].clone();
-        let Some(parts) = self.on_disk(move || Ok(split_payload(&payload))).await? else {
-            return Ok(None);
-        };
-        for part in parts.into_iter().chain([Bytes::new()]) {
-            step.request.commands[0][PAYLOAD] = part;
-            if let ControlFlow::Break(executed) = self.step(&mut step).await? {
-                return Ok(executed);
-            }
-        }
-        Err(malformed())
-    }
-
-    /// Executes a step, and makes it the next one.
-    async fn step(&self, step: &mut Call) -> Result<ControlFlow<Option<Executed>>> {
-        let outcome = Box::pin(outcome_at_owner(self, step, Purpose::Command)).await?;
-        let executed = self.executed(outcome, Purpose::Command).await?;
-        Ok(match Reply::decode(&mut executed.reply.clone()) {
-            Some(Reply::Null) => ControlFlow::Break(None),
-            Some(Reply::Push(state) | Reply::Array(state)) => {
-                step.request.commands[0][STATE] =
-                    state.first().and_then(bytes_of).ok_or_else(malformed)?;
-                ControlFlow::Continue(())
-            }
-            _ => ControlFlow::Break(Some(executed)),
-        })
-    }
+        _ => ControlFlow::Break(Some(executed)),
+    })
 }
 
 fn malformed() -> Failure {

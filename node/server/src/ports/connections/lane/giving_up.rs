@@ -9,6 +9,10 @@ use kelp_seams::{Monotonic, mutant};
 use super::{Held, Lane, LaneRefusal};
 use crate::replica::proposer::Waiter;
 
+/// A held write is refused when the time to its deadline is down to this fraction of its wait. If it
+/// were proposed later, the wait could make its outcome unknown.
+const MARGIN_DIVISOR: u32 = 3;
+
 impl<M: Copy, R> Lane<M, R> {
     /// True while a request can expire here or waits for capacity.
     pub(crate) fn is_timed(&self) -> bool {
@@ -22,6 +26,44 @@ impl<M: Copy, R> Lane<M, R> {
     /// Call it while the client has replies to read: reads that wait for that are not late.
     pub(crate) fn wait_for_client(&mut self, now: Monotonic) {
         self.serving.wait_for_client(now);
+    }
+
+    /// Whether the oldest write without an outcome is held.
+    pub(crate) fn is_held(&self) -> bool {
+        self.holding.wait.is_some() && self.writes.is_empty()
+    }
+
+    /// Refuses the writes that wait for a hold: all after `time_max`, and each before its deadline.
+    pub(crate) fn expire_held(&mut self, now: Monotonic, time_max: Duration) {
+        let Some(since) = self.holding.since else {
+            return;
+        };
+        let (waited, mut refused) = (now.saturating_duration_since(since), Vec::new());
+        let mut keep = |mark: M, deadline: Monotonic| {
+            let has_time = waited < time_max && now + waited / MARGIN_DIVISOR < deadline;
+            refused.extend((!has_time).then_some(mark));
+            has_time
+        };
+        self.group
+            .retain(&mut |mark, deadline, _| keep(mark, deadline));
+        self.held.retain(|held| match held {
+            Held::Write(write) => keep(write.mark, write.deadline),
+            Held::Read(_) => true,
+        });
+        for mark in refused {
+            self.refuse(mark, LaneRefusal::Held);
+        }
+    }
+
+    /// After a refusal, another write may be the next one, or none. It inherits the time.
+    pub(super) fn leave_hold(&mut self) {
+        if self.holding.since.is_none() {
+            return;
+        }
+        self.holding.wait = None;
+        if self.group.is_empty() && self.held.iter().all(|held| matches!(held, Held::Read(_))) {
+            self.holding.since = None;
+        }
     }
 
     /// Refuses waiting requests that are past their deadline, or all of them without a leader.

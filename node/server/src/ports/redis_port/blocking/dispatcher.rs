@@ -15,6 +15,7 @@ use kelp_redis::{Overlay, Reply};
 use super::queues::{Changed, Waiter};
 use super::{Call, RedisContext, purpose};
 use crate::ports::failure::Failure;
+use crate::ports::redis_port::held::stays_blocked;
 use crate::ports::redis_port::long_trial::answer_reserved;
 use crate::ports::redis_port::timeouts::REPLY_TIME_MAX;
 
@@ -46,7 +47,8 @@ pub(crate) async fn dispatch(context: Arc<RedisContext>) {
                 }
                 Vec::new()
             });
-        admitted.retain(|(waiter, reply)| reply.is_some() || !context.stays_blocked(&waiter.call));
+        admitted
+            .retain(|(waiter, reply)| reply.is_some() || !stays_blocked(&context, &waiter.call));
         // All numbers first, so that the pops reach the log in the order of their waiters.
         let tries = join_all(admitted.iter().map(next_try)).await;
         let served = admitted

@@ -34,6 +34,7 @@ use crate::ports::redis_port::plan::Form;
 use crate::ports::redis_port::plan::opcodes::{needs_large_sizes, operation_of};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::state::{Supplies, Supply};
+use crate::ports::redis_port::steps::stage;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 #[derive(Default)]
@@ -117,7 +118,7 @@ impl Log {
             }
             (ReplyStatus::TransactionTooLarge, Some(call)) => {
                 let staged = async move {
-                    match context.stage(&call).await? {
+                    match stage(&context, &call).await? {
                         Some(executed) => Ok(executed),
                         None => context.executed(outcome, Purpose::Command).await,
                     }

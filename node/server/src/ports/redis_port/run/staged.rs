@@ -18,7 +18,7 @@ use super::parts::Parts;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::steps::bytes_in;
+use crate::ports::redis_port::steps::{bytes_in, store};
 
 /// Commands of this size together add a small part of what one command may store.
 const IN_FLIGHT_BYTES_MAX: usize = 256 << 10;
@@ -122,6 +122,6 @@ impl Staged {
 
 fn store_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let context = Arc::clone(&parts.context);
-    let stored = async move { context.store(&call).await };
+    let stored = async move { store(&context, &call).await };
     parts.reply_alone(mark, stored, Parts::executed);
 }
