@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use futures_util::task::AtomicWaker;
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
 use tokio::sync::Notify;
@@ -65,7 +66,7 @@ pub(crate) struct Wait {
     /// The credit that it needs; `None` if it waits for a key.
     bytes: Option<u64>,
     is_over: AtomicBool,
-    waker: Waker,
+    waker: AtomicWaker,
 }
 
 /// A task's part of this node's notice, until it is dropped.
@@ -88,11 +89,12 @@ impl Holds {
         wait: &mut Option<Arc<Wait>>,
         waker: &Waker,
     ) -> bool {
-        if wait
-            .as_ref()
-            .is_some_and(|wait| !wait.is_over.load(Ordering::Acquire))
-        {
-            return false;
+        if let Some(wait) = wait {
+            // A future can move to another task after its first poll.
+            wait.waker.register(waker);
+            if !wait.is_over.load(Ordering::Acquire) {
+                return false;
+            }
         }
         let has_paid = wait.take().is_some_and(|wait| wait.bytes.is_some());
         let bytes = commands.len() as u64;
@@ -111,13 +113,14 @@ impl Holds {
         let new = wait.insert(Arc::new(Wait {
             bytes: (!is_held).then_some(bytes),
             is_over: AtomicBool::new(false),
-            waker: waker.clone(),
+            waker: AtomicWaker::new(),
         }));
+        new.waker.register(waker);
         state.waits.push(Arc::downgrade(new));
         false
     }
 
-    /// Resolves when `commands` may be proposed. It must stay with the task that first polls it.
+    /// Resolves when `commands` may be proposed.
     pub(crate) async fn admitted(&self, commands: &[u8]) {
         let mut wait = None;
         poll_fn(|task| {
@@ -226,7 +229,7 @@ impl Holds {
         {
             if wait.bytes.map_or(has_other_keys, |bytes| state.pay(bytes)) {
                 wait.is_over.store(true, Ordering::Release);
-                wait.waker.wake_by_ref();
+                wait.waker.wake();
             } else {
                 state.waits.push(Arc::downgrade(&wait));
             }

@@ -77,6 +77,10 @@ impl Offers {
     /// Proposes the pops before it returns. The pushes must have reached the proposer.
     #[inline(never)]
     pub(crate) fn propose_pops(self, context: &Arc<RedisContext>) {
+        // A held pop would keep its waiter beyond its timeout.
+        if context.replica().proposer.holds.has_keys() {
+            return;
+        }
         for waiter in context.registry().waiting.claim_for(&self.0) {
             let mut pop = task::boxed(pop(Arc::clone(context), waiter));
             // The first poll queues it. A task would come too late for the sub-batch of the push.

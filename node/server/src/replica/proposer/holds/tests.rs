@@ -8,13 +8,17 @@ use super::*;
 use crate::golden;
 
 fn admit(holds: &Holds, line: &'static str, wait: &mut Option<Arc<Wait>>) -> bool {
+    holds.admit(&encoded(line), wait, Waker::noop())
+}
+
+fn encoded(line: &'static str) -> BytesMut {
     let words = line.split(' ').map(Bytes::from).collect();
     let request = Request::command(words, RespVersion::V2).encode();
     let mut commands = BytesMut::new();
     Operation::Redis { request }
         .command(0)
         .encode_into(&mut commands);
-    holds.admit(&commands, wait, Waker::noop())
+    commands
 }
 
 #[test]
@@ -73,4 +77,21 @@ fn a_notice_has_its_recorded_form() {
     for malformed in [&body[..8], &body[..16], &[2; 9]] {
         assert_eq!(Notice::decode(malformed), None);
     }
+}
+
+#[test]
+fn a_write_that_has_moved_to_another_task_is_woken_there() {
+    struct Woken(AtomicBool);
+    impl std::task::Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+    let (holds, mut wait, woken) = (Holds::default(), None, Arc::new(Woken(false.into())));
+    holds.grant(Some(0));
+    for waker in [Waker::noop().clone(), Arc::clone(&woken).into()] {
+        assert!(!holds.admit(&encoded("sadd a m"), &mut wait, &waker));
+    }
+    holds.grant(None);
+    assert!(woken.0.load(Ordering::Relaxed));
 }
