@@ -20,6 +20,8 @@ const MARGIN_KEYS: usize = 64;
 pub struct Survey {
     /// The rows that are not live: orphans, copies in progress, and keys of other shards.
     pub uncounted_bytes: u64,
+    /// The other rows.
+    pub live_bytes: u64,
     /// The live bytes that the policy does not evict.
     pub kept_bytes: u64,
     /// The rank of each that may be evicted and the bytes that it stands for, by its record's key.
@@ -40,6 +42,7 @@ impl Survey {
                 ([RECORD, database, ..], _) => (*database, row.slice(2..)),
                 (_, Some((database, key, _))) => (database, key),
                 _ => {
+                    survey.live_bytes += bytes;
                     survey.kept_bytes += bytes;
                     continue;
                 }
@@ -63,6 +66,7 @@ impl Survey {
                 deadline: value.deadline,
                 bytes,
             });
+            survey.live_bytes += bytes;
             survey.kept_bytes += if rank.is_none() { bytes } else { 0 };
             survey.keys.entry(record).or_insert((rank, 0)).1 += bytes;
         }

@@ -45,7 +45,8 @@ impl Evictor<'_> {
                 self.pacing
                     .exempt(survey.uncounted_bytes + survey.kept_bytes.saturating_sub(limit));
             }
-            let is_over = self.sampled_bytes().saturating_sub(survey.uncounted_bytes) > mark;
+            // Rows that are newer than the survey may be those of a copy in progress.
+            let is_over = survey.live_bytes > mark;
             let elapsed = replica.clock.monotonic().saturating_duration_since(started);
             let is_relieved = is_over && self.evict_lowest(settings, &survey, ranking).await?;
             // Only a measurement starts OOM, so it must go on while that may be due.
@@ -96,7 +97,8 @@ impl Evictor<'_> {
             self.usage.live_bytes.store(bytes, Ordering::Relaxed);
             bytes.saturating_sub(target_of(settings))
         };
-        let Some(threshold) = survey.threshold(excess()) else {
+        let surveyed_excess = survey.live_bytes.saturating_sub(target_of(settings));
+        let Some(threshold) = survey.threshold(excess().min(surveyed_excess)) else {
             return Some(false);
         };
         let (mut walk, mut has_evicted) = (survey.walk(threshold), false);
