@@ -78,18 +78,28 @@ pub(super) fn bytes_in(reply: &Reply) -> u64 {
 
 /// Runs a command of the route `Staged`, in steps if it would delay other writes for long.
 pub(super) async fn store(context: &RedisContext, call: &Arc<Call>) -> Result<Executed> {
+    let mut refused = None;
     if is_long(context, call).await?
         && let Some(executed) = stage(context, call).await?
     {
-        return Ok(executed);
+        // One entry may still take it, and needs neither a source at rest nor space for a copy.
+        if !executed.reply.starts_with(b"-TRYAGAIN") && !executed.reply.starts_with(b"-OOM") {
+            return Ok(executed);
+        }
+        refused = Some(executed);
     }
     let outcome = context.outcome_of(call, Purpose::Command).await?;
     // Little work can still be too many bytes for apply, which a trial does not limit.
     if let WriteOutcome::Done { reply, .. } = &outcome
         && reply.status == ReplyStatus::TransactionTooLarge
-        && let Some(executed) = stage(context, call).await?
     {
-        return Ok(executed);
+        let staged = match refused {
+            None => stage(context, call).await?,
+            refused => refused,
+        };
+        if let Some(executed) = staged {
+            return Ok(executed);
+        }
     }
     context.executed(outcome, Purpose::Command).await
 }

@@ -12,8 +12,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::{OperationRef, ReplyStatus, copy_step, is_digest};
 use kelp_redis::Request;
-use kelp_redis::command::{Command, Property};
-use kelp_redis::route::Route;
+use kelp_redis::command::{Command, Property, Staging};
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::{Flag, Keys};
 
@@ -126,7 +125,10 @@ impl Log {
                 parts.alone(mark, staged, then);
             }
             (ReplyStatus::TransactionTooLarge, None)
-                if mark.command.is_some_and(|own| own.route == Route::Staged) =>
+                if mark
+                    .command
+                    .and_then(Command::staging)
+                    .is_some_and(|own| own != Staging::Payload) =>
             {
                 parts.refuse(mark, Failure::unavailable(GROWN));
             }
