@@ -42,9 +42,12 @@ pub fn all() -> Vec<Arc<dyn Workload>> {
     [kelp_workloads::all(), vec![Arc::new(users::Users)]].concat()
 }
 
-/// The workload of this name.
+/// The workload of this name: one of [`all`], or that of the scenario `held-writes`.
 pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
-    all().into_iter().find(|workload| workload.name() == name)
+    all()
+        .into_iter()
+        .chain(kelp_workloads::named("redis-holds"))
+        .find(|workload| workload.name() == name)
 }
 
 #[cfg(test)]

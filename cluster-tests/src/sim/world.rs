@@ -119,7 +119,9 @@ impl World {
             stop: stopped,
         });
         let named = plan.workloads.iter();
-        let workloads = named.filter_map(|name| workload::named(name)).collect();
+        let workloads = named
+            .map(|name| workload::named(name).expect("a plan names only known workloads"))
+            .collect();
         Self {
             plan,
             finder: Finder::default(),

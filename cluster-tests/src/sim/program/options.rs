@@ -121,10 +121,8 @@ impl Options {
         }
         if let Some(names) = &self.workloads {
             for name in names {
-                let known = crate::sim::workload::all();
-                let mut known = known.iter().map(|workload| workload.name());
                 anyhow::ensure!(
-                    known.any(|known| known == name),
+                    crate::sim::workload::named(name).is_some(),
                     "there is no workload {name:?}"
                 );
             }
