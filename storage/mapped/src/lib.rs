@@ -28,7 +28,7 @@ pub use frame::Frame;
 pub use huge_pages::{HUGE_PAGE_BYTES, advise_huge_pages};
 pub use prefetch::prefetch;
 pub use process::OwnProcess;
-pub use readers::{announce, announced};
+pub use readers::{announce, announced, withdraw};
 pub use system::start_writeback;
 
 /// For fewer bytes, a further system call costs more than it saves.

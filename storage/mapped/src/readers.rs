@@ -25,6 +25,14 @@ pub fn announce(file: &File, number: u64) -> io::Result<()> {
     lock(file, Request::Share, number..number + 1).map(drop)
 }
 
+/// Stops showing the numbers of `file`, also if a child process has a copy of its descriptor.
+///
+/// # Errors
+/// The file system has no such locks.
+pub fn withdraw(file: &File) -> io::Result<()> {
+    lock(file, Request::Release, 0..FIRST_OFFSET).map(drop)
+}
+
 /// The numbers that other open descriptions of `file` show, in no order.
 ///
 /// # Errors

@@ -74,11 +74,13 @@ pub(crate) fn page_bytes() -> Option<u64> {
 pub(crate) enum Request {
     /// Takes a shared lock.
     Share,
+    /// Releases its own locks.
+    Release,
     /// Finds any lock of another holder.
     Ask,
 }
 
-/// Takes or finds a lock that belongs to the open file description. Returns the offsets of the lock
+/// Takes, releases or finds a lock that belongs to the open file description. Returns the offsets of the lock
 /// that the reply names.
 #[cfg(all(
     any(target_os = "linux", target_os = "macos"),
@@ -100,6 +102,7 @@ pub(crate) fn lock_range(
 
     let (command, kind) = match request {
         Request::Share => (libc::F_OFD_SETLK, libc::F_RDLCK),
+        Request::Release => (libc::F_OFD_SETLK, libc::F_UNLCK),
         Request::Ask => (libc::F_OFD_GETLK, libc::F_WRLCK),
     };
     let mut lock = libc::flock {

@@ -15,6 +15,7 @@ mod first_release;
 mod follow;
 mod kill;
 mod kinds;
+mod locks;
 mod process;
 mod read_only;
 mod working_directory;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use kelp_mapped::MappedFile;
+use kelp_mapped::{MappedFile, OwnProcess};
 use rustix::io::Errno;
 
 use super::{Vfs, VfsFile, VfsLock};
@@ -114,7 +114,7 @@ impl Vfs for RealFs {
         let registered = Registered(canonical);
         match file.try_lock() {
             Ok(()) => Ok(Box::new(RealLock {
-                _file: file,
+                _file: Locked::new(file, File::unlock),
                 _registered: registered,
             })),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -129,7 +129,7 @@ impl Vfs for RealFs {
             return Ok(true);
         }
         match file.try_lock_shared() {
-            Ok(()) => Ok(false),
+            Ok(()) => file.unlock().map(|()| false),
             Err(TryLockError::WouldBlock) => Ok(true),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -138,13 +138,11 @@ impl Vfs for RealFs {
     /// A directory takes only shared record locks, so the holder then looks for another. `flock`
     /// would also exclude `flock DIRECTORY kelp ...`, and cleaners of temporary folders.
     fn lock_directory(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
-        let directory = File::open(path)?;
-        let others =
-            kelp_mapped::announce(&directory, 0).and_then(|()| kelp_mapped::announced(&directory));
+        let directory = Locked::new(File::open(path)?, kelp_mapped::withdraw);
+        let others = kelp_mapped::announce(&directory.file, 0)
+            .and_then(|()| kelp_mapped::announced(&directory.file));
         match others {
-            Ok(others) if others.is_empty() => Ok(Some(Box::new(LockedDirectory {
-                _directory: directory,
-            }))),
+            Ok(others) if others.is_empty() => Ok(Some(Box::new(directory))),
             Ok(_) => Err(io::ErrorKind::WouldBlock.into()),
             Err(error) => {
                 tracing::warn!(%error, path = %path.display(), "only a file locks this directory");
@@ -309,19 +307,42 @@ fn write_zeros(file: &File, range: Range<u64>) -> io::Result<()> {
     starts.try_for_each(|start| file.write_all_at(&zeros[..piece_bytes(start)], start))
 }
 
-/// The file is closed, and so unlocked, before the path is free again in this process.
+/// The file is unlocked before the path is free again in this process.
 struct RealLock {
-    _file: File,
+    _file: Locked,
     _registered: Registered,
 }
 
 impl VfsLock for RealLock {}
 
-struct LockedDirectory {
-    _directory: File,
+/// A file that is unlocked when it is dropped. Closing it is not enough: a child process that is
+/// being started shares the lock until its `exec`.
+struct Locked {
+    file: File,
+    unlock: fn(&File) -> io::Result<()>,
+    /// A forked child must not unlock its parent's file.
+    process: OwnProcess,
 }
 
-impl VfsLock for LockedDirectory {}
+impl Locked {
+    fn new(file: File, unlock: fn(&File) -> io::Result<()>) -> Self {
+        Self {
+            file,
+            unlock,
+            process: OwnProcess::default(),
+        }
+    }
+}
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        if self.process.is_current() {
+            let _unlocked_now_or_by_the_close = (self.unlock)(&self.file);
+        }
+    }
+}
+
+impl VfsLock for Locked {}
 
 struct Registered(PathBuf);
 
