@@ -49,7 +49,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "wait_without_recheck",
-        place: "node/server/src/ports/redis_port/blocking/queues.rs",
+        place: "node/server/src/ports/redis_port/blocking/queues.rs node/server/src/ports/redis_port/execute.rs",
         bug: "A blocking pop misses a push between its read and the start of its wait.",
         needs: Workload("redis-queues"),
         finder: "a client still waits after a push",

@@ -20,6 +20,7 @@ use kelp_redis::command::Command;
 use kelp_redis::{
     Context, Environment, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, table,
 };
+use kelp_seams::mutant;
 
 use super::RedisContext;
 use super::answer::lane_failure;
@@ -196,7 +197,9 @@ impl RedisContext {
                 trial: Some((settings, self.replica().raft.slot_guard())),
             };
             // Its reply is not the final one, so it needs no reserved memory.
-            if let Ok(outcome) = view.execute_cached(cached, &mut Overlay::default())
+            // The planted bug needs the way over the disk: on one thread, no push comes in between here.
+            if !mutant!("wait_without_recheck")
+                && let Ok(outcome) = view.execute_cached(cached, &mut Overlay::default())
                 && (outcome.needs_log || outcome.blocked.is_some())
             {
                 return Ok(without_dropped_results(outcome));
