@@ -55,6 +55,8 @@ struct Writer {
     /// Whether the last sync sealed its file, and the next file is not begun.
     unwitnessed: bool,
     active_at: Monotonic,
+    /// Whether the last finished group had a callback.
+    had_callbacks: bool,
     /// The group that waits for a file or for space.
     pending: Option<Group>,
     /// The buffer of a [`direct`] write.
@@ -115,6 +117,7 @@ impl Writer {
             full: None,
             unwitnessed: false,
             active_at,
+            had_callbacks: false,
             pending: None,
             frame: Box::new([0; _]),
             unsynced_in: None,
@@ -212,11 +215,13 @@ impl Writer {
         queue.sync_wanted |= queue.sync_due.is_some_and(|due| due <= now);
         if !queue.is_awaited() {
             let waiting = queue.waiting_bytes() > 0;
-            if !waiting && !self.unwitnessed {
+            let due = self.active_at + IDLE_BEFORE_WRITE;
+            // A commit record follows the callback of an entry, and need not wake this thread.
+            let expects_record = self.had_callbacks && now < due;
+            if !waiting && !self.unwitnessed && !expects_record {
                 queue.timer_armed = queue.sync_due.is_some();
                 return Err(queue.sync_due.map_or(Next::Idle, Next::At));
             }
-            let due = self.active_at + IDLE_BEFORE_WRITE;
             let due = queue.sync_due.map_or(due, |sync_due| due.min(sync_due));
             if now < due {
                 queue.timer_armed = true;
@@ -330,6 +335,7 @@ impl Writer {
 
     fn finish(&mut self, group: Group) -> Outcome {
         self.active_at = self.clock.monotonic();
+        self.had_callbacks = !group.callbacks.is_empty();
         let (wal, end) = (&self.wal, group.end_lsn());
         // Older files may go only when the records that make them obsolete are durable.
         let retired = group.sync && wal.files.retire(group.live_from);
