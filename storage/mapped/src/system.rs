@@ -65,7 +65,8 @@ pub(crate) fn want_huge_pages(start: *const u8, bytes: usize, are_wanted: bool) 
     }
 }
 
-pub(crate) fn page_bytes() -> Option<u64> {
+/// The size of a page of memory.
+pub fn page_bytes() -> Option<u64> {
     // SAFETY: the call has no preconditions.
     unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.try_into().ok()
 }
