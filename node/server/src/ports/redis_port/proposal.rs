@@ -46,10 +46,30 @@ impl RedisContext {
     }
 
     /// Like `propose_for`, with the outcome in place of the reply.
-    pub(super) async fn outcome_of(
+    pub(super) fn outcome_of(
         &self,
         call: &Call,
         purpose: Purpose<'_>,
+    ) -> impl Future<Output = Result<WriteOutcome>> {
+        self.submit(call, purpose, true)
+    }
+
+    /// Like `propose_for`, for a blocked client whose keys were not held just now. If they are by now,
+    /// it restarts that copy: its wait would stop all blocked clients.
+    pub(super) async fn propose_unheld(
+        &self,
+        call: &Call,
+        purpose: Purpose<'_>,
+    ) -> Result<Executed> {
+        let outcome = self.submit(call, purpose, false).await?;
+        self.executed(outcome, purpose).await
+    }
+
+    async fn submit(
+        &self,
+        call: &Call,
+        purpose: Purpose<'_>,
+        may_be_held: bool,
     ) -> Result<WriteOutcome> {
         let replica = self.replica();
         if replica.raft.redis_settings().is_none()
@@ -70,7 +90,7 @@ impl RedisContext {
                 return Box::pin(change_table(self, table, call, &command, time_max)).await;
             }
         }
-        if replica.proposer.holds.is_active() {
+        if may_be_held && replica.proposer.holds.is_active() {
             Box::pin(pass_holds(self, &command)).await?;
         }
         let since = replica.clock.monotonic();

@@ -87,7 +87,7 @@ async fn serve(
         Some(reply) => answer_reserved(context, &call, reply).await,
         None => {
             context
-                .propose_for(&call, purpose(&call, &waiter.client))
+                .propose_unheld(&call, purpose(&call, &waiter.client))
                 .await
         }
     };

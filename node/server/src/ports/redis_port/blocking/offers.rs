@@ -101,7 +101,7 @@ async fn pop(context: Arc<RedisContext>, waiter: Arc<Waiter>) {
     let (queues, call) = (&context.registry().waiting, &waiter.call);
     // Also XREADGROUP waits for its outcome, so that a stall under another client's push does not fail it.
     let result = context
-        .propose_for(call, Purpose::Pop(&waiter.client))
+        .propose_unheld(call, Purpose::Pop(&waiter.client))
         .await;
     let is_final = match &result {
         // The key may have another type, which does not end a wait.
