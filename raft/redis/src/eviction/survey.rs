@@ -73,8 +73,10 @@ impl Survey {
         Ok(survey)
     }
 
-    /// The rank up to which keys free `bytes`, or the highest. `None` if none may be evicted.
-    pub fn threshold(&self, mut bytes: u64) -> Option<Rank> {
+    /// The rank up to which keys must go so that `target` bytes stay, or the highest. `None` if none
+    /// must or may go. Only the surveyed rows count: newer ones may be those of a copy in progress.
+    pub fn threshold(&self, target: u64) -> Option<Rank> {
+        let mut bytes = self.live_bytes.checked_sub(target).filter(|own| *own > 0)?;
         let ranked = self
             .keys
             .values()

@@ -105,7 +105,8 @@ fn a_sample_finds_the_oldest_keys_without_reading_most_others() {
     let rank = |key: &SizedKey| (key.key >= "k12000").then_some([key.revision; 3]);
     let survey = Survey::of(&server.store, rows, None, &rank).unwrap();
     assert_eq!((survey.uncounted_bytes, survey.kept_bytes), (77, total / 2));
-    let threshold = survey.threshold(total / 10).unwrap();
+    assert_eq!((survey.live_bytes, survey.threshold(total)), (total, None));
+    let threshold = survey.threshold(total - total / 10).unwrap();
     let mut walk = survey.walk(threshold);
     let scan = |span| server.store.scan(span, Direction::Forward);
     let is_low = |key: &SizedKey| rank(key).is_some_and(|rank| rank <= threshold);

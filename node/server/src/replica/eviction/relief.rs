@@ -97,8 +97,7 @@ impl Evictor<'_> {
             self.usage.live_bytes.store(bytes, Ordering::Relaxed);
             bytes.saturating_sub(target_of(settings))
         };
-        let surveyed_excess = survey.live_bytes.saturating_sub(target_of(settings));
-        let Some(threshold) = survey.threshold(excess().min(surveyed_excess)) else {
+        let Some(threshold) = survey.threshold(target_of(settings)) else {
             return Some(false);
         };
         let (mut walk, mut has_evicted) = (survey.walk(threshold), false);
