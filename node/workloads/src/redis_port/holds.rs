@@ -2,10 +2,12 @@
 //!
 //! The length of the list is a counter as in `fresh`: a copy that lacks an earlier push, or an
 //! eviction of the list, shows as an older count. It sets `maxmemory`, so only the simulator runs it.
+//!
+//! One client also keeps a list in pages equal to the pending entries of a group, which it claims.
 
 use std::time::Duration;
 
-use kelp_history::Finding;
+use kelp_history::{Anomaly, Finding};
 use tokio::time::{Instant, sleep};
 
 use super::call::{Outcome, Recorded, number};
@@ -22,17 +24,38 @@ const ELEMENT_COUNT: usize = 10_500;
 const PAUSE: Duration = Duration::from_millis(700);
 const BURST_COUNT: usize = 32;
 
+/// Adds jobs until 300 are open, and finishes the oldest five. Returns the number of its run, and of
+/// the jobs that the list or the group lacks.
+const CLAIM: &str = "local call, list, stream = redis.call, KEYS[1], KEYS[2]
+local run, missing = call('incr', KEYS[3]), 5
+if run == 1 then
+  call('rpush', list, 'end')
+  call('xgroup', 'create', stream, 'g', 0, 'mkstream')
+end
+while call('llen', list) <= 300 do
+  call('linsert', list, 'before', 'end', call('xadd', stream, '*', 'f', 'v'))
+end
+call('xreadgroup', 'group', 'g', 'a', 'streams', stream, '>')
+local claimed = call('xreadgroup', 'group', 'g', 'b', 'count', 5, 'claim', 0, 'streams', stream, '>')
+for _, entry in ipairs(claimed and claimed[1][2] or {}) do
+  missing = missing - call('xack', stream, 'g', entry[1]) * call('lrem', list, -1, entry[1])
+  call('xdel', stream, entry[1])
+end
+return {run, missing + math.abs(call('llen', list) - 1 - call('xpending', stream, 'g')[1])}";
+
 #[derive(Default)]
 pub(super) struct Holds {
     copy_count: u64,
     has_evicted: bool,
+    /// The last acknowledged run of [`CLAIM`].
+    claim_run: i64,
 }
 
 impl Traffic for Holds {
     type Request = Request;
 
     const NAME: &'static str = "redis-holds";
-    const CLIENTS: usize = 5;
+    const CLIENTS: usize = 6;
 
     async fn client(shared: &Shared<Self>, mut session: Session, client: usize) {
         let mut is_filled = false;
@@ -48,6 +71,7 @@ impl Traffic for Holds {
                     is_filled = push(&mut session, fill).await;
                 }
                 1 => fill_cache(shared, &mut session).await,
+                2 => claim(shared, &mut session).await,
                 _ => {
                     push(&mut session, command("RPUSH @holds/list x")).await;
                 }
@@ -57,8 +81,10 @@ impl Traffic for Holds {
 
     async fn last_read(shared: &Shared<Self>, session: &mut Session) -> Option<()> {
         let has_copied = shared.lock().copy_count > 0;
-        if !(has_copied && shared.lock().has_evicted) {
-            "no copy has succeeded, or no key was evicted".clone_into(&mut session.last_problem);
+        let has_claimed = shared.lock().claim_run > 0;
+        if !(has_copied && has_claimed && shared.lock().has_evicted) {
+            "no copy or claim has succeeded, or no key was evicted"
+                .clone_into(&mut session.last_problem);
             return None;
         }
         let read = [command("LLEN @holds/list")];
@@ -94,6 +120,21 @@ async fn copy(shared: &Shared<Holds>, session: &mut Session) {
     };
     session.end(call, &outcome);
     sleep(PAUSE).await;
+}
+
+async fn claim(shared: &Shared<Holds>, session: &mut Session) {
+    let mut script = command("EVAL 3 @holds/jobs @holds/stream @holds/runs");
+    script.insert(1, CLAIM.to_owned());
+    if let Some([RespValue::Array(reply)]) = exchange(session, &[script]).await.as_deref()
+        && let [RespValue::Integer(run), RespValue::Integer(missing)] = reply[..]
+    {
+        let last = std::mem::replace(&mut shared.lock().claim_run, run);
+        if run <= last || missing != 0 {
+            let reason = format!("claim {run} follows claim {last}, and misses {missing} jobs");
+            session.env.report(Anomaly::LostWrite, reason);
+        }
+    }
+    sleep(PAUSE / 10).await;
 }
 
 async fn fill_cache(shared: &Shared<Holds>, session: &mut Session) {
