@@ -188,10 +188,15 @@ impl MemoryPlan {
         self.replies.saturating_add(self.long_reads / 2)
     }
 
-    /// The longest request.
+    /// The longest request, except for RESTORE.
     pub(crate) fn request_bytes_max(&self) -> usize {
         let bytes_min = FrameLimits::LARGE.frame_bytes_max + MIB;
         (self.input / 2).clamp(bytes_min, RespLimits::LARGE.command_bytes_max)
+    }
+
+    /// The longest RESTORE: any reply of DUMP, with a key and options.
+    pub(crate) fn restore_bytes_max(&self) -> usize {
+        self.request_bytes_max().max(self.reply_bytes_max() + MIB)
     }
 }
 

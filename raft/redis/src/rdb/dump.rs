@@ -23,6 +23,7 @@ const DECODED_BYTES_MAX: u64 = WORK_MAX / BYTE_WORK;
 /// Redis keeps the expiry time of a hash field in 48 bits.
 const FIELD_EXPIRY_MAX: u64 = (1 << 48) - 1;
 pub(crate) const BAD_FORMAT: Error = Error::of("ERR Bad data format");
+pub(super) const BAD_SEAL: Error = Error::of("ERR DUMP payload version or checksum are wrong");
 
 impl From<RdbError> for Error {
     fn from(_: RdbError) -> Self {
@@ -168,8 +169,7 @@ fn options(arguments: &[Bytes]) -> Result<(bool, TimeForm)> {
 /// Leaves out the fields that have expired.
 fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)> {
     context.charge(BYTE_WORK * payload.len() as u64)?;
-    let (body, version) =
-        unseal(payload).ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
+    let (body, version) = unseal(payload).ok_or(BAD_SEAL)?;
     let mut decoder = Decoder::new(body, DECODED_BYTES_MAX);
     let format = decoder.format(version)?;
     let (mut elements, mut names) = (Vec::new(), BTreeSet::new());

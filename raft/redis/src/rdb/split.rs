@@ -2,32 +2,39 @@
 
 use bytes::Bytes;
 
+use super::dump::BAD_SEAL;
 use super::{Decoder, Element, encode_payload, unseal};
-use crate::{Error, Kind, StreamId, WORK_MAX};
+use crate::{Error, Kind, Result, StreamId, WORK_MAX};
 
 /// A part ends at this much of [`Element::bytes`]: about 10,000 short elements.
 const PART_BYTES: usize = 1 << 20;
 /// The most of [`Element::bytes`] that DUMP can return.
 const DECODED_BYTES_MAX: u64 = WORK_MAX / 2;
-/// The memory of all parts. Only a compressed payload can reach it.
-const HELD_BYTES_MAX: usize = 64 << 20;
+/// How much more memory than the payload all parts may take. They are not compressed.
+const GROWTH_BYTES_MAX: usize = 64 << 20;
 
-/// `None` if the payload is invalid, too large, or no more than one part.
-///
-/// The groups of a stream are all in its last part.
+/// Returns no parts for a payload that needs only one.
 #[doc(hidden)]
-pub fn split_payload(payload: &[u8]) -> Option<Vec<Bytes>> {
-    let (body, version) = unseal(payload)?;
+pub fn split_payload(payload: &[u8]) -> Result<Vec<Bytes>> {
+    let (body, version) = unseal(payload).ok_or(BAD_SEAL)?;
     let mut decoder = Decoder::new(body, DECODED_BYTES_MAX);
-    let format = decoder
-        .format(version)
-        .ok()
-        .filter(|own| own.kind != Kind::String)?;
+    let format = decoder.format(version)?;
     let (mut parts, mut elements) = (Vec::new(), Vec::new());
+    if format.kind == Kind::String {
+        return Ok(parts);
+    }
+    // The counters, the group and the consumer that an element of a stream belongs to. Its part repeats them.
+    let mut owners: Vec<Element> = Vec::new();
     let (mut part_bytes, mut held_bytes) = (0, 0);
-    let read = decoder.value(format, &mut |element| {
-        let may_begin_part = format.kind != Kind::Stream || matches!(element, Element::Entry(..));
-        if part_bytes >= PART_BYTES && may_begin_part {
+    decoder.value(format, &mut |element| {
+        let depth = match element {
+            Element::Counters { .. } => Some(0),
+            Element::Group { .. } => Some(1),
+            Element::Consumer { .. } => Some(2),
+            _ => None,
+        };
+        owners.truncate(depth.unwrap_or(usize::MAX));
+        if part_bytes >= PART_BYTES {
             if let Some(&Element::Entry(last_id, _)) = elements.last() {
                 elements.push(Element::Counters {
                     last_id,
@@ -35,18 +42,22 @@ pub fn split_payload(payload: &[u8]) -> Option<Vec<Bytes>> {
                     entries_added: elements.len() as u64,
                 });
             }
-            let part = encode_payload(format.kind, &std::mem::take(&mut elements));
+            let part = encode_payload(format.kind, &elements);
             (part_bytes, held_bytes) = (0, held_bytes + part.len());
             parts.push(part);
+            elements.clone_from(&owners);
         }
+        owners.extend(depth.map(|_| element.clone()));
         part_bytes += element.bytes();
         elements.push(element);
-        (held_bytes + part_bytes <= HELD_BYTES_MAX)
+        (held_bytes + part_bytes <= payload.len() + GROWTH_BYTES_MAX)
             .then_some(())
-            .ok_or(Error::OverBudget)
-    });
-    (read.is_ok() && !parts.is_empty()).then(|| {
+            .ok_or(Error::of(
+                "ERR the payload is too large after decompression",
+            ))
+    })?;
+    if !parts.is_empty() {
         parts.push(encode_payload(format.kind, &elements));
-        parts
-    })
+    }
+    Ok(parts)
 }

@@ -35,6 +35,7 @@ impl<'a> Arguments<'a> {
         // It has passed the limits in the form in which it came.
         let mut limits = RespLimits::LARGE;
         limits.command_bytes_max = limits.command_bytes_max.max(input.len());
+        limits.bulk_bytes_max = limits.command_bytes_max;
         match RespParser::new(limits).parse(&input) {
             Ok(RespStep::Command { arguments, .. }) => present(Arguments::new(arguments)),
             _ => unreachable!("an array of strings is a command"),

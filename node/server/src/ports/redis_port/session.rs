@@ -242,6 +242,10 @@ impl ProtocolSession for Session {
             }
             step if sizes::is_oversized(parts, &step) => {
                 let frame = sizes::begin_oversized(parts, &mut self.oversized, &step, input);
+                let frame = frame.unwrap_or_else(|limits| {
+                    self.parser = RespParser::new(limits);
+                    self.frame(input)
+                });
                 self.parser = RespParser::new(RespLimits::LARGE);
                 frame
             }

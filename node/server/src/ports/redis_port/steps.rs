@@ -14,6 +14,7 @@ use kelp_redis::command::{Command, Staging};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::rdb::split_payload;
 use kelp_redis::{Reply, Request};
+use kelp_wire::RespLimits;
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
@@ -83,7 +84,9 @@ pub(super) async fn store(context: &RedisContext, call: &Arc<Call>) -> Result<Ex
         && let Some(executed) = stage(context, call).await?
     {
         // One entry may still take it, and needs neither a source at rest nor space for a copy.
-        if !executed.reply.starts_with(b"-TRYAGAIN") && !executed.reply.starts_with(b"-OOM") {
+        let is_refused =
+            executed.reply.starts_with(b"-TRYAGAIN") || executed.reply.starts_with(b"-OOM");
+        if !is_refused || call.staging() == Some(Staging::Payload) {
             return Ok(executed);
         }
         refused = Some(executed);
@@ -175,8 +178,12 @@ async fn restore(context: &RedisContext, mut step: Call) -> Result<Option<Execut
     // It limits the memory of the parts.
     let _permit = context.registry().restoring.lock().await;
     let payload = step.request.commands[0][PAYLOAD].clone();
-    let Some(parts) = context.on_disk(move || Ok(split_payload(&payload))).await? else {
-        return Ok(None);
+    let fits_entry = payload.len() <= RespLimits::LARGE.bulk_bytes_max;
+    let parts = match context.on_disk(move || Ok(split_payload(&payload))).await? {
+        Ok(parts) if !parts.is_empty() => parts,
+        Err(error) if !fits_entry => return Err(error.into()),
+        // Apply reports the errors of the key and the options first, as Redis does.
+        _ => return Ok(None),
     };
     for part in parts.into_iter().chain([Bytes::new()]) {
         step.request.commands[0][PAYLOAD] = part;

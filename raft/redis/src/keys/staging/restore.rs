@@ -38,7 +38,7 @@ pub(super) fn step(context: &mut Context<'_>, arguments: &[Bytes], state: &[u8])
         return marker.save(context, prefix, id);
     }
     let mut result = begun.ok_or(BAD_FORMAT)?;
-    if result.count == 0 || context.has_expired(deadline) {
+    if (result.count == 0 && result.kind != Kind::Stream) || context.has_expired(deadline) {
         discard(context, prefix)?;
         if let Some(old) = &old {
             keys::delete(context, key, old)?;

@@ -427,7 +427,7 @@ fn a_payload_in_parts_restores_what_was_dumped() {
         let Reply::Bulk(payload) = server.outcome("dump a").reply else {
             panic!("{add}");
         };
-        assert_eq!(crate::rdb::split_payload(&payload[1..]), None);
+        assert!(crate::rdb::split_payload(&payload[1..]).is_err());
         let mut parts = crate::rdb::split_payload(&payload).unwrap();
         assert_eq!(parts.len(), 3, "{add}");
         let mut other = server.clone();
@@ -444,5 +444,32 @@ fn a_payload_in_parts_restores_what_was_dumped() {
         assert_eq!(is_refused, !add.starts_with("rpush"), "{add}");
         other.features = COSTS_FEATURES - 1;
         assert_eq!(restore_parts(&mut other, &parts), Reply::Null);
+    }
+}
+
+#[test]
+fn a_group_and_its_consumer_continue_in_the_next_part() {
+    let (mut server, long) = (Server::new(), Bytes::from(vec![b'c'; 1 << 20]));
+    server.run_each("xadd a # f v", 1..9);
+    server.call([split("xadd a 9 f"), vec![long.clone()]].concat());
+    for group in ["g", "h"] {
+        server.run(&format!("xgroup create a {group} 0"));
+        let mut read = split(&format!("xreadgroup group {group} c count 2 streams a >"));
+        for consumer in ["d".into(), long.clone(), "b".into()] {
+            read[3] = consumer;
+            server.call(read.clone());
+        }
+    }
+    for part_count in [4, 3] {
+        let Reply::Bulk(payload) = server.outcome("dump a").reply else {
+            panic!("no payload");
+        };
+        let parts = crate::rdb::split_payload(&payload).unwrap();
+        assert_eq!(parts.len(), part_count);
+        assert_eq!(restore_parts(&mut server, &parts), Reply::ok());
+        assert!(server.outcome("dump b").reply.eq(&Reply::Bulk(payload)));
+        assert_eq!(server.run("xinfo groups b"), server.run("xinfo groups a"));
+        server.check("xack b h 1 3 5 7", ":3");
+        server.run("xtrim a maxlen 0");
     }
 }

@@ -34,14 +34,15 @@ pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result
     })
 }
 
-/// Writes an image into an empty collection, or after the entries of a stream without groups.
-/// An inconsistent image aborts the request.
+/// Writes an image into an empty collection, or continues one with its next part, which may repeat
+/// a group and a consumer. An inconsistent image aborts the request.
 pub(crate) fn fill(
     context: &mut Context<'_>,
     collection: &mut Collection,
     image: StreamImage,
 ) -> Result<()> {
-    let mut stream = if collection.is_inline() {
+    let is_first = collection.is_inline();
+    let mut stream = if is_first {
         Stream::new(context, collection.clone())
     } else {
         Stream::decode(collection.clone())?
@@ -57,7 +58,7 @@ pub(crate) fn fill(
     stream.max_deleted_id = image.max_deleted_id;
     stream.entries_added = image.entries_added;
     for group in image.groups {
-        fill_group(context, &mut stream, group)?;
+        fill_group(context, &mut stream, group, is_first)?;
     }
     *collection = stream.into_collection(context)?;
     Ok(())
@@ -119,11 +120,20 @@ fn add_released(
     Ok(())
 }
 
-fn fill_group(context: &mut Context<'_>, stream: &mut Stream, image: GroupImage) -> Result<()> {
-    let mut group = Group::create(context, stream, &image.name)?.ok_or(INVALID)?;
+fn fill_group(
+    context: &mut Context<'_>,
+    stream: &mut Stream,
+    image: GroupImage,
+    is_first: bool,
+) -> Result<()> {
+    let mut group = match Group::create(context, stream, &image.name)? {
+        Some(group) => group,
+        None if is_first => return Err(INVALID),
+        None => Group::require(context, stream, &image.name)?,
+    };
     (group.last_id, group.entries_read) = (image.last_id, image.entries_read);
     for image in image.consumers {
-        if !group.add_consumer(context, &image.name)? {
+        if !group.add_consumer(context, &image.name)? && is_first {
             return Err(INVALID);
         }
         let consumer = group.consumer(context, &image.name)?;

@@ -102,7 +102,7 @@ impl<D: ProtocolSession> Connection<D> {
                 "it does not read its replies, while other clients need memory"
             });
         } else if self.needed > INPUT_BYTES
-            && self.needed > self.port.budget.plan().request_bytes_max()
+            && self.needed > self.port.budget.plan().restore_bytes_max()
             && self.ending.is_none()
         {
             self.close_for_memory("its request is larger than the memory for one request");

@@ -13,6 +13,7 @@ use kelp_redis::route::{AclCommand, ConnectionCommand, NodeCommand, Route, Serve
 use kelp_redis::table::Flag;
 use kelp_redis::{Reply, table};
 use kelp_seams::Monotonic;
+use kelp_wire::RespLimits;
 
 use crate::observe::{Activity, CommandResult, RequestKind};
 use crate::ports::connections::caller::Caller;
@@ -113,7 +114,9 @@ impl Recorder {
         let (seconds, millis, address) = (millis / 1_000, millis % 1_000, caller.address());
         let mut line = format!("{seconds}.{millis:03}000 [{database} {address}]");
         for argument in arguments {
-            let escaped = argument.escape_ascii().to_string().replace("\\'", "'");
+            // Only the payload of RESTORE is longer, and its text would have up to 512 MiB.
+            let shown = &argument[..argument.len().min(RespLimits::LARGE.bulk_bytes_max)];
+            let escaped = shown.escape_ascii().to_string().replace("\\'", "'");
             write!(line, " \"{escaped}\"").expect("a string takes all writes");
         }
         let line = SharedMessage::new(Reply::Simple(line.into()));

@@ -1,8 +1,11 @@
 //! The size limits of commands, and the refusal of a command that is too large to be parsed.
 //!
 //! Such a command is dropped as it arrives and then gets an error, so its connection stays usable.
+//! RESTORE has limits of its own, because it must take each reply of DUMP.
 
-use kelp_wire::{RespError, RespLimits, RespSkipper, RespStep};
+use kelp_raft::COSTS_FEATURES;
+use kelp_redis::command::{Command, Staging};
+use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
 use super::UNAUTHENTICATED_BYTES_MAX;
 use super::guard::refuse_malformed;
@@ -14,6 +17,9 @@ use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::run::parts::Parts;
 
 type Step<'a> = Result<RespStep<'a>, RespError>;
+
+/// More than RESTORE has with all options. A long one is parsed from its start for each of them.
+const RESTORE_ARGUMENT_COUNT_MAX: usize = 16;
 
 /// A command that is being dropped.
 pub(crate) struct Oversized {
@@ -38,14 +44,16 @@ pub(crate) fn is_oversized(parts: &Parts, step: &Step<'_>) -> bool {
 }
 
 /// Starts to drop the command at the start of `input`, if its client may send commands.
+///
+/// `Err`: it is a complete RESTORE, and must be parsed again with these limits.
 pub(crate) fn begin_oversized(
     parts: &mut Parts,
     dropped: &mut Option<Box<Oversized>>,
     step: &Step<'_>,
     input: &[u8],
-) -> Frame {
+) -> Result<Frame, RespLimits> {
     if let Err(error) = RespSkipper::default().skip(input) {
-        return refuse_malformed(parts, error);
+        return Ok(refuse_malformed(parts, error));
     }
     if !parts.connection.login.is_complete() {
         match (
@@ -57,12 +65,31 @@ pub(crate) fn begin_oversized(
             step,
         ) {
             (Verdict::Allowed, _) => {}
-            (Verdict::Later, _) => return Frame::Later,
-            (Verdict::Refused(_), Err(error)) => return refuse_malformed(parts, *error),
-            (Verdict::Refused(_), Ok(_)) => return refuse_long_command(parts, input.len() + 1),
+            (Verdict::Later, _) => return Ok(Frame::Later),
+            (Verdict::Refused(_), Err(error)) => return Ok(refuse_malformed(parts, *error)),
+            (Verdict::Refused(_), Ok(_)) => return Ok(refuse_long_command(parts, input.len() + 1)),
         }
     }
     let failure = match step {
+        Err(RespError::BulkLength) if is_restore(input) && parts.features() >= COSTS_FEATURES => {
+            let bytes_max = parts.context.port.budget.plan().restore_bytes_max();
+            let limits = RespLimits {
+                argument_count_max: RESTORE_ARGUMENT_COUNT_MAX,
+                bulk_bytes_max: bytes_max,
+                command_bytes_max: bytes_max,
+                ..RespLimits::LARGE
+            };
+            match RespParser::new(limits).parse(input) {
+                Ok(RespStep::Command { .. }) => return Err(limits),
+                Ok(RespStep::Incomplete { needed }) if needed <= bytes_max => {
+                    return Ok(Frame::Incomplete { needed });
+                }
+                Err(RespError::ArgumentCount) => kelp_redis::Error::syntax().into(),
+                _ => Failure::new(format!(
+                    "ERR RESTORE has at most {bytes_max} bytes on this node"
+                )),
+            }
+        }
         Err(RespError::BulkLength) => value_too_large(parts.features()),
         Err(RespError::ArgumentCount) => {
             let count_max = RespLimits::LARGE.argument_count_max;
@@ -77,7 +104,15 @@ pub(crate) fn begin_oversized(
     };
     let skipper = RespSkipper::default();
     *dropped = Some(Box::new(Oversized { skipper, failure }));
-    skip_oversized(parts, dropped, input)
+    Ok(skip_oversized(parts, dropped, input))
+}
+
+/// `input` is the start of a well-formed array: its count, the length of the name, and the name.
+fn is_restore(input: &[u8]) -> bool {
+    let mut lines = input.split(|byte| *byte == b'\n').skip(1);
+    lines.next() == Some(b"$7\r")
+        && (lines.next().and_then(|line| Command::find(line.get(..7)?)))
+            .is_some_and(|command| command.staging() == Some(Staging::Payload))
 }
 
 /// Drops what has arrived of the command, and refuses it at its end.
