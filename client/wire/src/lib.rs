@@ -80,7 +80,7 @@ pub use request::{
 };
 pub use resp::{
     RespArguments, RespEncoder, RespError, RespLimits, RespParser, RespSkipper, RespStep,
-    RespVersion,
+    RespVersion, ShortCommand,
 };
 pub use response::{DecodeResponse, Response, decode_response, encode_error, encode_response};
 pub use scan::{SCAN_ENTRY_HEADER_BYTES, ScanEntries, ScanEntry, key_after_prefix};

@@ -17,11 +17,13 @@ mod encoder;
 mod error;
 mod inline;
 mod parser;
+mod short;
 mod skipper;
 
 pub use encoder::{RespEncoder, RespVersion};
 pub use error::RespError;
 pub use parser::{RespArguments, RespLimits, RespParser, RespStep};
+pub use short::ShortCommand;
 pub use skipper::RespSkipper;
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! ```
 
 use super::error::RespError;
-use super::inline;
+use super::{inline, short};
 use crate::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The longest number line: type marker, digits and CRLF, plus a margin.
@@ -60,7 +60,7 @@ const _: () = assert!(
 );
 
 /// The position of an argument, in the input or in the unescaped text of an inline command.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Span {
     pub(super) start: u32,
     pub(super) bytes: u32,
@@ -75,12 +75,14 @@ impl Span {
         }
     }
 
+    #[inline]
     fn of(self, source: &[u8]) -> &[u8] {
         let start = usize_of(self.start);
         &source[start..start + usize_of(self.bytes)]
     }
 }
 
+#[inline]
 fn usize_of(number: u32) -> usize {
     usize::try_from(number).expect("a u32 fits into usize on every supported target")
 }
@@ -114,8 +116,8 @@ pub enum RespStep<'a> {
 /// The arguments of one command, its name first.
 #[derive(Clone, Copy, Debug)]
 pub struct RespArguments<'a> {
-    source: &'a [u8],
-    spans: &'a [Span],
+    pub(super) source: &'a [u8],
+    pub(super) spans: &'a [Span],
 }
 
 impl<'a> RespArguments<'a> {
@@ -130,11 +132,13 @@ impl<'a> RespArguments<'a> {
     }
 
     /// The argument at `index`; 0 is the name of the command.
+    #[inline]
     pub fn get(&self, index: usize) -> Option<&'a [u8]> {
         self.spans.get(index).map(|span| span.of(self.source))
     }
 
     /// The arguments from `first` on.
+    #[inline]
     pub fn from(&self, first: usize) -> impl ExactSizeIterator<Item = &'a [u8]> + Clone + use<'a> {
         let source = self.source;
         let spans = self.spans.get(first..).unwrap_or_default();
@@ -208,10 +212,26 @@ impl RespParser {
         self.text.shrink_to(SPANS_KEPT);
         self.state = match input.first() {
             None => return Some(1),
-            Some(b'*') => State::Count,
+            Some(b'*') => self.short_start(input).unwrap_or(State::Count),
             Some(_) => State::Inline,
         };
         None
+    }
+
+    /// Takes the count and the first arguments as far as they are short, which is usually all.
+    fn short_start(&mut self, input: &[u8]) -> Option<State> {
+        let input = &input[..input.len().min(self.limits.command_bytes_max)];
+        let (mut left, mut rest) = short::number(b'*', input)
+            .filter(|(count, _)| *count <= self.limits.argument_count_max)?;
+        while left > 0
+            && let Some((span, after)) = short::argument(input, rest)
+            && usize_of(span.bytes) <= self.limits.bulk_bytes_max
+        {
+            self.spans.push(span);
+            (left, rest) = (left - 1, after);
+        }
+        self.position = input.len() - rest.len();
+        Some(State::Argument { left })
     }
 
     fn count(&mut self, input: &[u8]) -> Result<Option<usize>, RespError> {

@@ -2,6 +2,7 @@
 
 mod encoding;
 mod faults;
+mod short_commands;
 mod streams;
 
 use super::*;
