@@ -24,6 +24,10 @@ pub struct Command {
     pub route: Route,
     /// The access that a user needs to its keys, without options.
     pub(crate) key_use: KeyUse,
+    /// The sum of the bits of its flags.
+    pub(crate) flag_bits: u16,
+    /// Set by [`Command::all`].
+    pub(crate) is_subcommand: bool,
     /// The sum of the bits of its properties.
     pub(crate) properties: u32,
     pub(crate) extras: Extras,
@@ -182,6 +186,12 @@ pub enum Property {
 }
 
 impl Command {
+    /// Like [`Spec::has`], without a search.
+    #[inline]
+    pub fn has(&self, flag: Flag) -> bool {
+        self.flag_bits & flag.bit() != 0
+    }
+
     #[inline]
     pub fn is(&self, property: Property) -> bool {
         self.properties & property.bit() != 0
@@ -286,6 +296,13 @@ impl Group {
             Self::String => "string",
             Self::Transactions => "transactions",
         }
+    }
+}
+
+impl Flag {
+    #[inline]
+    pub(crate) const fn bit(self) -> u16 {
+        1 << self as u16
     }
 }
 

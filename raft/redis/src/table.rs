@@ -252,6 +252,7 @@ impl Command {
             all.cold_sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
             for (index, command) in all.iter_mut().enumerate() {
                 command.spec.index = index;
+                command.is_subcommand = command.name.contains('|');
             }
             all
         });
@@ -273,9 +274,10 @@ impl Command {
 
     /// Like `resolve`, including internal commands.
     pub(crate) fn resolve_any(arguments: &[Bytes]) -> Result<&'static Self> {
-        let name = arguments.first().filter(|name| !name.contains(&b'|'));
-        let mut command = name
+        let mut command = arguments
+            .first()
             .and_then(|name| Self::find(name))
+            .filter(|command| !command.is_subcommand)
             .ok_or_else(|| unknown(arguments))?;
         if let (Handler::Container, Some(child)) = (command.handler, arguments.get(1)) {
             let parent = command.name;

@@ -9,8 +9,8 @@ const SLOT_BITS: u32 = 11;
 const SLOT_COUNT: usize = 1 << SLOT_BITS;
 /// No row has a longer name.
 const NAME_BYTES_MAX: usize = 64;
-/// A word holds the length and all bytes of a name up to this length.
-const WORD_BYTES_MAX: usize = 7;
+/// A word holds all bytes of a name up to this length.
+const WORD_BYTES_MAX: usize = 8;
 
 pub(super) fn find(name: &[u8]) -> Option<&'static Command> {
     /// Each row with its word, at the first slot of that word or at the next free one.
@@ -45,9 +45,23 @@ pub(super) fn find(name: &[u8]) -> Option<&'static Command> {
 }
 
 fn word_of(name: &[u8]) -> u64 {
-    name.iter().fold(name.len() as u64, |word, byte| {
-        word.rotate_left(8) ^ u64::from(byte.to_ascii_lowercase())
-    })
+    const ONES: u64 = u64::MAX / 0xFF;
+    let mix = |word: u64, byte: u8| word.rotate_left(8) ^ u64::from(byte);
+    if name.len() > WORD_BYTES_MAX {
+        return name.iter().map(u8::to_ascii_lowercase).fold(0, mix);
+    }
+    // Pieces that overlap cover a short name without a loop.
+    let word = match (name.first_chunk(), name.last_chunk(), name) {
+        (Some(first), Some(last), _) => {
+            u64::from(u32::from_le_bytes(*first)) << 32 | u64::from(u32::from_le_bytes(*last))
+        }
+        (_, _, [first, .., last]) => mix(mix(u64::from(*first), name[1]), *last),
+        _ => name.first().copied().map_or(0, u64::from),
+    };
+    // The top bit of each byte of a sum says whether that byte is at least `least`.
+    let at_least = |least: u8| (word & (0x7F * ONES)) + u64::from(0x80 - least) * ONES;
+    let capitals = at_least(b'A') & !at_least(b'Z' + 1) & !word & (0x80 * ONES);
+    word | capitals >> 2
 }
 
 fn first_slot(word: u64) -> usize {
@@ -75,6 +89,12 @@ mod tests {
                 .take(2)
                 .for_each(|byte| *byte ^= 0x80);
             assert_eq!(index(&twin), None);
+            for (at, bit) in (0..name.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+                let mut near = name.to_vec();
+                near[at] ^= 1 << bit;
+                let is_found = index(&near) == Some(command.index);
+                assert_eq!(is_found, near.eq_ignore_ascii_case(name), "{near:?}");
+            }
         }
     }
 }

@@ -49,6 +49,8 @@ macro_rules! commands {
             group: $crate::command::Group::$group,
             route: $crate::route::Route::$route $(($detail))?,
             key_use: $crate::table::rows::key_use!($keys $(: $($access)+)?),
+            flag_bits: 0 $(| $crate::table::Flag::$flag.bit())*,
+            is_subcommand: false,
             properties: 0 $($(| $crate::command::Property::$property.bit())+)?,
             extras: $crate::table::rows::extras!($($($extra: $value),+)?),
         }),*];
