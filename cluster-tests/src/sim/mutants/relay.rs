@@ -84,7 +84,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "serving_node_puts_back",
-        place: "node/server/src/ports/redis_port/pops/put_back.rs",
+        place: "node/server/src/ports/redis_port/pops/sent.rs",
         bug: "Both nodes put back the element of a numbered pop.",
         needs: Shards(Relay),
         finder: "workers that leave; pops when one serving node fails",

@@ -9,8 +9,10 @@
 //!   '-> the connection ends, or the deadline passes: it is not executed
 //! ```
 
+mod by_slot;
 mod inverse;
 mod put_back;
+mod sent;
 mod undelivered;
 
 use std::pin::pin;
@@ -19,9 +21,11 @@ use std::time::Duration;
 use super::RedisContext;
 use super::node::clients::Client;
 use super::outage::CHECK_INTERVAL;
+pub(super) use by_slot::BySlot;
 pub(super) use put_back::{
     Abandoned, Hold, Popped, PutBack, PutBacks, RETRY_TIME_MAX, warn_of_loss,
 };
+pub(super) use sent::SentPop;
 pub(super) use undelivered::Undelivered;
 
 /// Without a leader for this long, a client that waits for a pop is closed, so that it moves to

@@ -53,10 +53,15 @@ pub(super) fn inverse(command: &[Bytes], reply: &Reply) -> Vec<Vec<Bytes>> {
 
 /// Whether an encoded reply to this command may hold elements that are no longer stored.
 pub(super) fn has_elements(command: &[Bytes], reply: &[u8]) -> bool {
+    has_strings(reply) && Push::undoing(command).is_some()
+}
+
+/// Whether an encoded reply is a string, or an array or set that is not empty.
+pub(super) fn has_strings(reply: &[u8]) -> bool {
     matches!(
         reply,
         [b'$', b'0'..=b'9', ..] | [b'*' | b'~', b'1'..=b'9', ..]
-    ) && Push::undoing(command).is_some()
+    )
 }
 
 /// The command that adds what a pop removes.

@@ -12,10 +12,10 @@ use bytes::Bytes;
 use kelp_raft::access::Credential;
 use kelp_raft::shard::Target;
 use kelp_redis::{Reply, Request};
-use kelp_seams::mutant;
 use tokio::sync::watch;
 
-use super::inverse::{has_elements, inverse};
+use super::SentPop;
+use super::inverse::inverse;
 use crate::base::task;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::{Failure, Result};
@@ -38,7 +38,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The reply to a pop, with elements that are no longer stored.
 pub(in crate::ports::redis_port) struct Popped {
-    call: Arc<Call>,
+    pop: SentPop,
     reply: Bytes,
 }
 
@@ -54,7 +54,7 @@ pub(in crate::ports::redis_port) struct Abandoned {
     /// Receives the outcomes of `waiting`.
     pub(crate) mailbox: Arc<Mailbox>,
     /// The pops without an outcome and their slots, by their tokens.
-    pub(crate) waiting: BTreeMap<u32, (u64, Arc<Call>)>,
+    pub(crate) waiting: BTreeMap<u32, (u64, SentPop)>,
     /// The replies that were not written, by their slots.
     pub(crate) popped: BTreeMap<u64, Popped>,
     /// Its later pops in other shards.
@@ -70,10 +70,10 @@ pub(in crate::ports::redis_port) struct PutBacks(watch::Sender<()>);
 
 impl Popped {
     /// Returns `None` if there would be nothing to put back, or if that is for the relaying node.
-    pub(in crate::ports::redis_port) fn of(call: &Arc<Call>, reply: &Bytes) -> Option<Self> {
-        let is_own = call.number.is_none() || mutant!("serving_node_puts_back");
-        (is_own && has_elements(&call.request.commands[0], reply)).then(|| Self {
-            call: Arc::clone(call),
+    pub(in crate::ports::redis_port) fn of(pop: impl Into<SentPop>, reply: &Bytes) -> Option<Self> {
+        let pop = pop.into();
+        pop.owns_elements(reply).then(|| Self {
+            pop,
             reply: reply.clone(),
         })
     }
@@ -92,7 +92,7 @@ impl Popped {
     pub(in crate::ports::redis_port) async fn push(mut self, context: &RedisContext) {
         let Call {
             database, request, ..
-        } = &*self.call;
+        } = &*self.pop.into_call();
         let reply = Reply::decode(&mut self.reply).unwrap_or(Reply::Null);
         for command in inverse(&request.commands[0], &reply) {
             let command = [vec!["kelp.put-back".into()], command].concat();
@@ -143,9 +143,9 @@ impl Abandoned {
         self.mailbox.take(&mut completions);
         for completion in completions {
             if let Completion::Written { token, outcome } = completion
-                && let Some((slot, call)) = self.waiting.remove(&token)
+                && let Some((slot, pop)) = self.waiting.remove(&token)
                 && let Ok(executed) = context.executed(outcome, Purpose::Detached).await
-                && let Some(popped) = Popped::of(&call, &executed.reply)
+                && let Some(popped) = Popped::of(pop, &executed.reply)
             {
                 self.popped.insert(slot, popped);
             }

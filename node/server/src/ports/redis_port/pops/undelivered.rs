@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use kelp_seams::ColdCollect;
 
-use super::Popped;
+use super::{BySlot, Popped};
 
 /// Invariant: `bytes` is the size of all replies in `by_slot`.
 /// Test: `an_element_is_kept_until_the_last_byte_of_its_reply_is_written`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Undelivered {
     /// Each reply, with the value of `sent` at its end once it is in the output.
-    by_slot: BTreeMap<u64, (Popped, Option<u64>)>,
+    by_slot: BySlot<(Popped, Option<u64>)>,
     bytes: usize,
     /// The bytes that were written to the socket.
     sent: u64,
@@ -33,14 +33,15 @@ impl Undelivered {
     }
 
     pub(in crate::ports::redis_port) fn remove(&mut self, slot: u64) -> Option<Popped> {
-        let (popped, _) = self.by_slot.remove(&slot)?;
+        let (popped, _) = self.by_slot.remove(slot)?;
         self.bytes -= popped.bytes();
         Some(popped)
     }
 
     /// Records that the reply of `slot` is the end of an output with `unsent_bytes`.
+    #[inline]
     pub(in crate::ports::redis_port) fn queued(&mut self, slot: u64, unsent_bytes: usize) {
-        if let Some((_, end)) = self.by_slot.get_mut(&slot) {
+        if let Some((_, end)) = self.by_slot.get_mut(slot) {
             *end = Some(self.sent + unsent_bytes as u64);
         }
     }
@@ -48,15 +49,15 @@ impl Undelivered {
     /// Forgets the replies that are complete with these bytes.
     pub(in crate::ports::redis_port) fn sent(&mut self, bytes: usize) {
         self.sent += bytes as u64;
-        while let Some((&slot, (_, Some(end)))) = self.by_slot.first_key_value()
-            && *end <= self.sent
+        while let Some(&(slot, (_, Some(end)))) = self.by_slot.first()
+            && end <= self.sent
         {
             self.remove(slot);
         }
     }
 
     pub(in crate::ports::redis_port) fn into_popped(self) -> BTreeMap<u64, Popped> {
-        let all = self.by_slot.into_iter();
+        let all = self.by_slot.into_entries();
         all.map(|(slot, (popped, _))| (slot, popped)).cold_collect()
     }
 }

@@ -189,7 +189,7 @@ impl Blocking {
             return;
         }
         if mark.wait == Wait::Pop {
-            log.pops.insert(mark.slot, Arc::clone(&call));
+            log.pops.insert(mark.slot, (&call).into());
         }
         // The commands with a list of keys, unlike those with a count of keys, take one element.
         let takes_one = matches!(command.keys, Keys::Range(..));

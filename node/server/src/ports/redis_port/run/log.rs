@@ -13,6 +13,7 @@ use futures_util::FutureExt;
 use kelp_raft::{OperationRef, ReplyStatus, copy_step, is_digest};
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property, Staging};
+use kelp_redis::route::Pop;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::{Flag, Keys};
 
@@ -31,6 +32,7 @@ use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::Form;
 use crate::ports::redis_port::plan::opcodes::{needs_large_sizes, operation_of};
+use crate::ports::redis_port::pops::SentPop;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::state::{Supplies, Supply};
 use crate::ports::redis_port::steps::stage;
@@ -66,13 +68,19 @@ impl Log {
                 );
             }
             Form::Puts => self.set_all(parts, mark, incoming.arguments.sent),
-            Form::Pop if is_pop(parts, mark) => {
-                let call = parts
-                    .connection
-                    .single_call(incoming.arguments.take_words());
-                self.pop(parts, mark, call);
+            Form::Request | Form::Pop => {
+                let keeps_elements = matches!(form, Form::Pop) && is_pop(parts, mark);
+                self.request(
+                    parts,
+                    mark,
+                    incoming,
+                    if keeps_elements {
+                        Wait::Pop
+                    } else {
+                        Wait::Request
+                    },
+                );
             }
-            Form::Request | Form::Pop => self.request(parts, mark, incoming),
         }
     }
 
@@ -196,15 +204,25 @@ impl Log {
 
     /// Encodes a small request straight from the input. One that is large or may have to wait is copied.
     #[inline(never)]
-    fn request(&mut self, parts: &mut Parts, mut mark: Mark, incoming: &mut Incoming<'_, '_>) {
+    fn request(
+        &mut self,
+        parts: &mut Parts,
+        mut mark: Mark,
+        incoming: &mut Incoming<'_, '_>,
+        wait: Wait,
+    ) {
         let is_direct = mark.bytes <= GROUPED_BYTES_MAX
+            && (wait != Wait::Pop || parts.connection.numbers.is_none())
             && !(incoming.command.is(Property::WrapsCommand) && self.has_waiting_message(parts));
         let facts = parts.facts();
         let Some(settings) = facts.settings.filter(|_| is_direct) else {
             let call = parts
                 .connection
                 .single_call(incoming.arguments.take_words());
-            return self.propose(parts, mark, call);
+            return match wait {
+                Wait::Pop => self.pop(parts, mark, call),
+                _ => self.propose(parts, mark, call),
+            };
         };
         let is_disk_full = facts.admission.full_disk.is_some();
         let (command, sent, database) = (
@@ -214,7 +232,7 @@ impl Log {
         );
         self.encoded.clear();
         Request::encode_command(sent.from(0), mark.version, is_disk_full, &mut self.encoded);
-        (self.slot, mark.wait) = (Some(mark.slot), Wait::Request);
+        (self.slot, mark.wait) = (Some(mark.slot), wait);
         let footprint = self.footprint_of(
             parts,
             database,
@@ -229,6 +247,16 @@ impl Log {
             }],
             footprint,
         );
+        if wait == Wait::Pop {
+            self.supplies.forget(footprint);
+            let pop = SentPop::Encoded {
+                request: self.encoded[..].into(),
+                credential: parts.connection.login.gate.actor().credential,
+                database,
+                is_move: command.pop() == Some(Pop::Move),
+            };
+            return self.pops.insert(mark.slot, pop);
+        }
         self.offers
             .note_sent(&parts.context, database, command, sent);
         if self.supplies.is_on() {
@@ -238,7 +266,7 @@ impl Log {
         }
     }
 
-    /// Sends a pop that does not block to the log, pipelined with the connection's other commands.
+    /// Like [`Log::propose`], for a pop that does not block.
     fn pop(&mut self, parts: &mut Parts, mut mark: Mark, call: Arc<Call>) {
         if parts.facts().settings.is_none() {
             return pop_alone(parts, mark, call);
@@ -246,7 +274,7 @@ impl Log {
         mark.wait = Wait::Pop;
         if let Some(footprint) = self.enqueue_call(parts, mark, &call) {
             self.supplies.forget(footprint);
-            self.pops.insert(mark.slot, call);
+            self.pops.insert(mark.slot, SentPop::Call(call));
         }
     }
 

@@ -3,7 +3,6 @@
 //! The end of the input does not show that a client has left: `nc` closes its sending side and still
 //! reads. Such a client counts as gone once its pop is late, or a write to it has failed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack, is_isolated};
+use crate::ports::redis_port::pops::{Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -31,33 +30,33 @@ const PROBE_TIME: Duration = Duration::from_millis(100);
 #[derive(Default)]
 pub(crate) struct Pops {
     /// The pops in the lane, by their slots.
-    waiting: BTreeMap<u64, Arc<Call>>,
+    waiting: BySlot<SentPop>,
     /// The time of the first write after the client closed its side.
     probed: Option<Monotonic>,
 }
 
 impl Pops {
-    pub(crate) fn insert(&mut self, slot: u64, call: Arc<Call>) {
-        self.waiting.insert(slot, call);
+    pub(crate) fn insert(&mut self, slot: u64, pop: SentPop) {
+        self.waiting.insert(slot, pop);
     }
 
-    pub(crate) fn remove(&mut self, slot: u64) -> Option<Arc<Call>> {
-        self.waiting.remove(&slot)
+    pub(crate) fn remove(&mut self, slot: u64) -> Option<SentPop> {
+        self.waiting.remove(slot)
     }
 
     /// Takes the outcome of a pop in the lane.
     pub(crate) fn popped(&mut self, parts: &mut Parts, mark: Mark, outcome: WriteOutcome) {
-        let call = self.waiting.remove(&mark.slot);
-        let call = call.expect("a pop waits until its only outcome");
+        let pop = self.waiting.remove(mark.slot);
+        let pop = pop.expect("a pop waits until its only outcome");
         match &outcome {
             WriteOutcome::Done { reply, .. }
                 if reply.status == ReplyStatus::Ok && !is_digest(reply) =>
             {
-                return deliver(parts, mark, &call, reply.value.clone());
+                return deliver(parts, mark, pop, reply.value.clone());
             }
             WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
             WriteOutcome::Done { .. } if parts.replies.slots.is_last(mark.slot) => {
-                return pop_alone(parts, mark, call);
+                return pop_alone(parts, mark, pop.into_call());
             }
             _ => return parts.written(mark, Answer::Number, &outcome),
         }
@@ -67,7 +66,7 @@ impl Pops {
         );
         let work = async move {
             let executed = context.executed(outcome, Purpose::Pop(&client)).await;
-            guarded(context, call, executed)
+            guarded(context, pop.into_call(), executed)
         };
         parts.spawn(work.boxed(), move |parts, result| {
             finish_pop(parts, mark, result);
@@ -76,7 +75,7 @@ impl Pops {
 
     /// Closes a connection whose pop has waited too long for a leader, or for a client that is gone.
     pub(crate) fn check(&self, parts: &Parts, now: Monotonic) {
-        let Some(first) = self.waiting.keys().next() else {
+        let Some((first, _)) = self.waiting.first() else {
             return;
         };
         let has_left = parts.connection.has_closed_its_side()
@@ -117,8 +116,8 @@ impl Pops {
         }
         parts.lane.drop_unsent_pops();
         let waiting = parts.lane.submitted().filter_map(|(token, mark)| {
-            let call = self.waiting.remove(&mark.slot)?;
-            Some((token, (mark.slot, call)))
+            let pop = self.waiting.remove(mark.slot)?;
+            Some((token, (mark.slot, pop)))
         });
         let abandoned = Abandoned {
             waiting: waiting.cold_collect(),
@@ -137,9 +136,9 @@ pub(crate) fn is_pop(parts: &Parts, mark: Mark) -> bool {
 }
 
 /// Replies, and keeps the elements of a pop until the reply is written.
-pub(crate) fn deliver(parts: &mut Parts, mark: Mark, call: &Arc<Call>, reply: Bytes) {
+pub(crate) fn deliver(parts: &mut Parts, mark: Mark, pop: impl Into<SentPop>, reply: Bytes) {
     if is_pop(parts, mark)
-        && let Some(popped) = Popped::of(call, &reply)
+        && let Some(popped) = Popped::of(pop, &reply)
     {
         parts
             .replies
@@ -147,7 +146,7 @@ pub(crate) fn deliver(parts: &mut Parts, mark: Mark, call: &Arc<Call>, reply: By
             .undelivered_mut()
             .insert(mark.slot, popped);
     }
-    parts.answer_encoded(mark, reply.into());
+    parts.answer_shared(mark, reply);
 }
 
 /// Runs a pop outside the lane, where it can wait for a feature version or be sent again.

@@ -29,7 +29,7 @@ pub(in crate::ports::redis_port) struct ReplyOrder {
     bytes: usize,
     /// The slots whose reply is dropped, for CLIENT REPLY.
     silent: BTreeSet<u64>,
-    /// Learns where in the output the replies of [`ReplyOrder::answer_with`] end.
+    /// Learns where in the output the replies end.
     undelivered: Undelivered,
     mode: ReplyMode,
     /// The slot of the last command.
@@ -206,6 +206,7 @@ impl ReplyOrder {
     ) {
         if slot == self.first && self.silent.is_empty() {
             encode(&mut output.bytes);
+            self.undelivered.queued(slot, output.len());
             return self.pass(output);
         }
         let mut reply = BytesMut::new();

@@ -3,7 +3,7 @@
 //! With `resp_outage = "reconnect"`, "not executed" becomes `LOADING`, and "unknown" closes the
 //! connection after the earlier replies. The commands behind the failed one are refused.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use kelp_redis::Reply;
 use kelp_redis::command::{Command, Group};
 use kelp_wire::{RespEncoder, RespLimits, Status};
@@ -69,6 +69,15 @@ impl Parts {
         match result {
             Ok(reply) => self.answer_encoded(mark, reply),
             Err(failure) => self.fail(mark, failure),
+        }
+    }
+
+    /// Like `answer_encoded`, without an allocation for a short reply.
+    pub(crate) fn answer_shared(&mut self, mark: Mark, reply: Bytes) {
+        if reply.len() <= SHORT_REPLY_BYTES {
+            self.answer_copy(mark, &reply);
+        } else {
+            self.answer_encoded(mark, reply.into());
         }
     }
 
