@@ -3,10 +3,8 @@
 //! These are the record of each command's key and, in a run of commands on one large collection, the
 //! row of the first member. A wrong guess costs only time: no result and no charge depends on it.
 
-use std::ops::Range;
-
 use crate::collection::Collection;
-use crate::collection::members::{MEMBERS, key_of};
+use crate::collection::members::{MEMBERS, hash_bytes, hash_of, short_name};
 use crate::command::{Command, Group};
 use crate::context::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
 use crate::layout::{RECORD, StackKey, take_varint};
@@ -25,6 +23,8 @@ pub const WORD_COUNT: usize = 4;
 /// A longer key or name costs more to hash twice than its prefetch saves.
 const NAME_BYTES_MAX: usize = 256;
 
+const USUAL_ROW_KEY_BYTES: usize = 64;
+
 /// What one command looks up first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Target<'a> {
@@ -35,6 +35,7 @@ pub struct Target<'a> {
 
 impl<'a> Target<'a> {
     /// For a command that reads only the record of `key`.
+    #[inline]
     pub fn of_key(database: u8, key: &'a [u8]) -> Option<Self> {
         (key.len() <= NAME_BYTES_MAX).then_some(Self {
             database,
@@ -45,21 +46,30 @@ impl<'a> Target<'a> {
 
     /// For the command that starts with `words`, of which there are at most [`WORD_COUNT`].
     pub fn of_command(database: u8, words: &[&'a [u8]]) -> Option<Self> {
-        let [name, key, rest @ ..] = words else {
-            return None;
+        let command = Command::find(words.first()?)?;
+        let member = if command.group == Group::SortedSet && command.has(Flag::Write) {
+            words.get(2..)?.last()
+        } else {
+            words.get(2)
         };
-        let command = Command::find(name)?;
+        Self::of_row(database, command, words.get(1)?, member.copied())
+    }
+
+    /// For a command whose row is known. `member` is the argument that may name one.
+    #[inline]
+    pub fn of_row(
+        database: u8,
+        command: &Command,
+        key: &'a [u8],
+        member: Option<&'a [u8]>,
+    ) -> Option<Self> {
         if !matches!(command.keys, Keys::OneKey | Keys::Range(1, ..)) {
             return None;
         }
-        let member = match command.group {
-            _ if !command.has(Flag::Fast) => None,
-            Group::SortedSet if command.has(Flag::Write) => rest.last(),
-            Group::Hash | Group::Set | Group::SortedSet => rest.first(),
-            _ => None,
-        };
+        let names_member = command.has(Flag::Fast)
+            && matches!(command.group, Group::Hash | Group::Set | Group::SortedSet);
         Some(Self {
-            member: member.copied().filter(|it| it.len() <= NAME_BYTES_MAX),
+            member: member.filter(|it| names_member && it.len() <= NAME_BYTES_MAX),
             ..Self::of_key(database, key)?
         })
     }
@@ -90,19 +100,32 @@ pub fn prefetch<'a>(store: &dyn Store, targets: impl Iterator<Item = Target<'a>>
     for (place, target) in all.iter_mut().zip(targets) {
         (*place, count) = (target, count + 1);
     }
-    let mut rows = RowKeys::default();
-    for run in all[..count].chunk_by(Target::has_key_of) {
+    prefetch_all(store, &all[..count]);
+}
+
+fn prefetch_all(store: &dyn Store, targets: &[Target<'_>]) {
+    let mut rows = RowKeys {
+        bytes: Vec::with_capacity(USUAL_ROW_KEY_BYTES * COMMAND_COUNT),
+        ..RowKeys::default()
+    };
+    for run in targets.chunk_by(Target::has_key_of) {
         let Target { database, key, .. } = run[0];
         let members = run.iter().filter_map(|target| target.member);
-        if members.clone().count() < COMMAND_COUNT_MIN {
-            rows.push(&[&[RECORD, database], key]);
+        if run.len() < COMMAND_COUNT_MIN || members.clone().count() < COMMAND_COUNT_MIN {
+            rows.bytes.extend_from_slice(&[RECORD, database]);
+            rows.end_with(key);
         } else if let Some(prefix) = prefix_of_member_rows(store, database, key) {
-            members.for_each(|name| rows.push(&[&prefix, &[MEMBERS], &key_of(name)]));
+            for name in members {
+                rows.bytes.extend_from_slice(&prefix);
+                rows.bytes.push(MEMBERS);
+                rows.bytes.extend_from_slice(&hash_bytes(hash_of(name)));
+                rows.end_with(&short_name(name));
+            }
         }
     }
     if rows.count >= COMMAND_COUNT_MIN {
-        let keys = rows.places[..rows.count].iter();
-        store.prefetch(&mut keys.map(|place| &rows.bytes[place.clone()]));
+        let places = rows.bounds[..=rows.count].windows(2);
+        store.prefetch(&mut places.map(|place| &rows.bytes[place[0]..place[1]]));
     }
 }
 
@@ -123,22 +146,17 @@ fn prefix_of_member_rows(store: &dyn Store, database: u8, key: &[u8]) -> Option<
 #[derive(Default)]
 struct RowKeys {
     bytes: Vec<u8>,
-    places: [Range<usize>; COMMAND_COUNT],
+    bounds: [usize; COMMAND_COUNT + 1],
     count: usize,
 }
 
 impl RowKeys {
+    /// Completes the key that `bytes` ends with.
     #[inline]
-    fn push(&mut self, parts: &[&[u8]]) {
-        /// Enough for usual keys.
-        const BYTES: usize = 64 * COMMAND_COUNT;
-        let start = self.bytes.len();
-        self.bytes.reserve(BYTES.saturating_sub(start));
-        for part in parts {
-            self.bytes.extend_from_slice(part);
-        }
-        self.places[self.count] = start..self.bytes.len();
+    fn end_with(&mut self, last: &[u8]) {
+        self.bytes.extend_from_slice(last);
         self.count += 1;
+        self.bounds[self.count] = self.bytes.len();
     }
 }
 

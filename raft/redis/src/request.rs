@@ -70,9 +70,9 @@ impl Request {
             | (u8::from(is_disk_full) * FLAG_DISK_FULL);
         // It has no watches.
         out.extend_from_slice(&[flags, 0]);
-        put_varint(out, arguments.len() as u64);
+        put_length(out, arguments.len());
         for argument in arguments {
-            put_varint(out, argument.len() as u64);
+            put_length(out, argument.len());
             out.extend_from_slice(argument);
         }
     }
@@ -154,6 +154,14 @@ impl Request {
     }
 }
 
+#[inline]
+fn put_length(out: &mut Vec<u8>, length: usize) {
+    match u8::try_from(length) {
+        Ok(short @ ..0x80) => out.push(short),
+        _ => put_varint(out, length as u64),
+    }
+}
+
 /// Replaces `arguments` by those of the next command.
 fn take_command(body: &mut Bytes, arguments: &mut Vec<Bytes>) -> Result<()> {
     /// Most commands have no more arguments. A larger count may be damaged, so it reserves nothing.
@@ -166,7 +174,11 @@ fn take_command(body: &mut Bytes, arguments: &mut Vec<Bytes>) -> Result<()> {
         arguments.reserve_exact(count);
     }
     for _ in 0..count {
-        arguments.push(take_sized(body)?);
+        let length = usize::try_from(take_varint(body)?).unwrap_or(usize::MAX);
+        if length > body.len() {
+            return Err(Error::Corrupt("length"));
+        }
+        arguments.push(body.split_to(length));
     }
     Ok(())
 }

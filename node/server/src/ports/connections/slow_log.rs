@@ -31,6 +31,7 @@ pub struct KeyStart {
 }
 
 impl KeyStart {
+    #[inline]
     pub(crate) fn of(key: &[u8]) -> Self {
         let mut start = Self::default();
         let length = key.len().min(KEY_BYTES_MAX);

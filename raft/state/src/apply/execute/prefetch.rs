@@ -46,8 +46,10 @@ impl Prefetcher {
 
 fn target_of(command: CommandRef<'_>) -> Option<Target<'_>> {
     let database = command.head.database;
+    if command.head.opcode == CommandOpcode::REDIS {
+        return Target::of_request(database, command.body);
+    }
     match OperationRef::decode(&command).ok()? {
-        OperationRef::Redis { request } => Target::of_request(database, request),
         OperationRef::Delete { key }
         | OperationRef::CompareAndSwap { key, .. }
         | OperationRef::Increment { key, .. }

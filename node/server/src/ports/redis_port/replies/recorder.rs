@@ -134,7 +134,11 @@ impl Recorder {
         mark: &Mark,
         took: Duration,
     ) {
-        let observed = self.observed.remove(&mark.slot);
+        let observed = if self.observed.is_empty() {
+            None
+        } else {
+            self.observed.remove(&mark.slot)
+        };
         let Some(command) = mark.command else { return };
         let unix_seconds = || context.port.clock.wall().get() / 1_000;
         let spike_millis = context.parameters.get(Local::SpikeMillis);
