@@ -6,13 +6,14 @@ mod environment;
 mod held;
 mod options;
 mod pages;
+mod read;
 mod records;
 mod rows;
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kelp_seams::mutant;
 use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -35,6 +36,7 @@ pub use effects::{Blocked, Outcome};
 pub use environment::Environment;
 pub use held::HELD_BYTES_MAX;
 pub(crate) use pages::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
+pub use read::{ReadCall, ReadOutcome};
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
@@ -80,6 +82,8 @@ pub struct Context<'a> {
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
     pub(crate) slots: Option<&'a SlotCheck>,
+    /// Where the reply may be encoded, until a sink has taken it.
+    output: Option<&'a mut BytesMut>,
 }
 
 impl<'a> Context<'a> {
@@ -115,6 +119,7 @@ impl<'a> Context<'a> {
             rights: None,
             denial: None,
             slots: None,
+            output: None,
         }
     }
 
@@ -245,12 +250,13 @@ impl<'a> Context<'a> {
                 "ERR COMMAND and HELP are not allowed in a transaction that may write",
             ));
         }
-        self.held.start_command(spec);
+        let command = spec.command();
+        self.held.start_command(command);
         if let Some(slots) = self.slots {
-            slots.enter(spec.command(), arguments);
+            slots.enter(command, arguments);
         }
         self.is_reading =
-            spec.has(Flag::ReadOnly) || matches!(spec.name, "getdel" | "getex" | "getset");
+            command.has(Flag::ReadOnly) || matches!(spec.name, "getdel" | "getex" | "getset");
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
             // COMMAND is the only container that works without a subcommand.

@@ -58,6 +58,7 @@ mod server;
 pub mod settings;
 #[doc(hidden)]
 pub mod shard;
+mod sink;
 mod sort;
 mod store;
 mod stored;
@@ -72,6 +73,8 @@ mod types;
 pub use context::{
     Blocked, Context, Environment, HELD_BYTES_MAX, Outcome, REPLY_BYTES_MAX, WORK_MAX,
 };
+#[doc(hidden)]
+pub use context::{ReadCall, ReadOutcome};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;

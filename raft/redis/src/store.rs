@@ -65,6 +65,20 @@ pub trait Store {
         }
         Ok(())
     }
+
+    /// Like `scan_values`, and lends each value to `visit`, behind the length of its key.
+    #[doc(hidden)]
+    fn visit_values(
+        &self,
+        span: Span,
+        visit: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        for row in self.scan(span, Direction::Forward) {
+            let (key, value) = row?;
+            visit(key.len(), &value)?;
+        }
+        Ok(())
+    }
 }
 
 /// A store in memory, for tests and models.

@@ -15,6 +15,7 @@ use super::paging::{IN_ROW, entries_of, needs_row};
 use super::tree::{Passed, Tree};
 use crate::context::ROW_WORK;
 use crate::layout::{StackKey, put_sized, take_sized};
+use crate::sink::{Shape, Sink};
 use crate::types::hash;
 use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Row, Rows};
 
@@ -204,21 +205,44 @@ impl Collection {
         Ok(rows)
     }
 
-    /// A reply with `width` items for each member, which `add` makes from the entries of `tree`.
+    /// A reply with the strings of each member, which `add` makes from the entries of `tree`.
     /// That has all members. It is charged like `all_members`, and copies less.
     pub(crate) fn reply_from_entries(
         &self,
-        context: &Context<'_>,
+        context: &mut Context<'_>,
         tree: &Tree,
-        width: usize,
-        add: impl Fn(&Passed<'_>, &mut Vec<Reply>) -> Result<()>,
+        add: impl Fn(&Context<'_>, &Passed<'_>, &mut Sink<'_, Reply>) -> Result<()>,
     ) -> Result<Vec<Reply>> {
-        let mut items = Vec::with_capacity(width * self.prepare_whole_read(context)?);
+        let (shape, width) = if self.kind == Kind::Hash {
+            (Shape::Map, 2)
+        } else {
+            (Shape::Set, 1)
+        };
+        let reserved_count = self.prepare_whole_read(context)?;
+        let mut sink = context.sink(shape, width as u64 * self.count);
+        sink.reserve(width * reserved_count);
         let mut cursor = tree.cursor(context, &[], Direction::Forward)?;
         while let Some(entry) = cursor.pass()? {
-            add(&entry, &mut items)?;
+            add(context, &entry, &mut sink)?;
         }
-        Ok(items)
+        sink.finish()
+    }
+
+    /// Adds the name of an entry of a hash or a set.
+    #[inline]
+    pub(crate) fn add_name(
+        &self,
+        context: &Context<'_>,
+        entry: &Passed<'_>,
+        sink: &mut Sink<'_, Reply>,
+    ) -> Result<()> {
+        match entry.key.get(HASH_BYTES..) {
+            Some(name) if name.len() <= NAME_BYTES_MAX => {
+                sink.lend(name, || Reply::Bulk(entry.share(name)));
+            }
+            _ => sink.push(self.name_of(context, entry)?, Reply::Bulk),
+        }
+        Ok(())
     }
 
     /// Charges the reply with all members, and returns for how many to reserve memory.

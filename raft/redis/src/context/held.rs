@@ -5,8 +5,8 @@
 
 use std::cell::Cell;
 
-use crate::command::Property;
-use crate::table::{Flag, Spec};
+use crate::command::{Command, Property};
+use crate::table::Flag;
 use crate::{Error, Event, Result};
 
 /// The limit of apply for the rows, messages and reply of a request, and for what one of its commands
@@ -36,11 +36,11 @@ impl Held {
         }
     }
 
-    pub(super) fn start_command(&mut self, spec: &Spec) {
-        self.is_collecting = if spec.has(Flag::Write) {
-            spec.command().is(Property::CollectsReads)
+    pub(super) fn start_command(&mut self, command: &Command) {
+        self.is_collecting = if command.has(Flag::Write) {
+            command.is(Property::CollectsReads)
         } else {
-            !spec.command().is(Property::PassesValues)
+            !command.is(Property::PassesValues)
         };
         self.read_bytes.set(0);
     }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::Context;
 use crate::overlay::Key;
+use crate::sink::Sink;
 use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, SIZES_FEATURES, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
@@ -70,14 +71,22 @@ impl<'a> Context<'a> {
     }
 
     /// Appends the values of a forward `scan`, with the same charges.
-    pub(crate) fn scan_values(&self, span: Span, values: &mut Vec<Bytes>) -> Result<()> {
+    pub(crate) fn scan_values(&self, span: Span, sink: &mut Sink<'_, Bytes>) -> Result<()> {
         if self.overlay.is_empty() && self.has_features(RELEASE_0_3_FEATURES) && !span.is_empty() {
             self.charge(SEEK_WORK)?;
-            let charge = |bytes: usize| self.charge_row(bytes);
-            return self.store.scan_values(span, values, &charge);
+            if let Sink::Items(values) = sink {
+                return self
+                    .store
+                    .scan_values(span, values, &|bytes| self.charge_row(bytes));
+            }
+            return self.store.visit_values(span, &mut |key_bytes, value| {
+                self.charge_row(key_bytes + value.len())?;
+                sink.lend(value, || Bytes::copy_from_slice(value));
+                Ok(())
+            });
         }
         for row in self.scan_unboxed(span, Direction::Forward) {
-            values.push(row?.1);
+            sink.push(row?.1, std::convert::identity);
         }
         Ok(())
     }

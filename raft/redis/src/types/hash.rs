@@ -227,15 +227,15 @@ fn hgetall(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
         return Ok(Reply::Map(texts));
     };
-    let texts = hash.reply_from_entries(context, tree, 2, |entry, texts| {
-        let (name, value) = if let [0, value @ ..] = entry.value {
-            (hash.name_of(context, entry)?, entry.share(value))
+    let texts = hash.reply_from_entries(context, tree, |context, entry, sink| {
+        if let [0, value @ ..] = entry.value {
+            hash.add_name(context, entry, sink)?;
+            sink.lend(value, || Reply::Bulk(entry.share(value)));
         } else {
             let (name, stored) = hash.member_of(context, entry)?;
-            (name, Field::decode(stored)?.value)
-        };
-        texts.push(Reply::Bulk(name));
-        texts.push(Reply::Bulk(value));
+            sink.push(name, Reply::Bulk);
+            sink.push(Field::decode(stored)?.value, Reply::Bulk);
+        }
         Ok(())
     });
     texts.map(Reply::Map)

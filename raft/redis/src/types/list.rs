@@ -14,6 +14,7 @@ use crate::arguments::{at_least, index_range, integer, keyword, negatable};
 use crate::collection::Collection;
 use crate::context::WRITE_WORK;
 use crate::route::Pop;
+use crate::sink::Shape;
 use crate::table::commands;
 use crate::{Class, Context, Error, Reply, Result};
 use sequence::{End, List};
@@ -165,8 +166,9 @@ fn lset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 fn lrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (start, stop) = (integer(&arguments[2])?, integer(&arguments[3])?);
     let list = List::open(context, &arguments[1])?;
-    list.read(context, index_range(start, stop, list.count()))
-        .map(Reply::bulks)
+    let indexes = index_range(start, stop, list.count());
+    let sink = context.sink(Shape::Array, indexes.end - indexes.start);
+    list.read_into(context, indexes, sink).map(Reply::bulks)
 }
 
 fn ltrim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -127,9 +127,8 @@ fn smembers(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let Some(tree) = set.whole_tree().filter(|_| set.flags != contents::INTSET) else {
         return read_all(context, &set).map(reply_of);
     };
-    let names = set.reply_from_entries(context, tree, 1, |entry, names| {
-        names.push(Reply::Bulk(set.name_of(context, entry)?));
-        Ok(())
+    let names = set.reply_from_entries(context, tree, |context, entry, sink| {
+        set.add_name(context, entry, sink)
     });
     names.map(Reply::Set)
 }

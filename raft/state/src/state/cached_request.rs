@@ -5,6 +5,7 @@
 
 use std::cell::Cell;
 use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::acl::Rights;
@@ -12,7 +13,8 @@ use kelp_redis::command::{Command, Group};
 use kelp_redis::prefetch::Target;
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{
-    Direction, Error, Outcome, Overlay, Request, Result, Row, Rows, Settings, Span, Store,
+    Context, Direction, Error, Outcome, Overlay, ReadCall, ReadOutcome, Request, Result, Row, Rows,
+    Settings, Span, Store,
 };
 use kelp_storage::{Cached, RangeIterator, ReadView, StorageError};
 
@@ -85,6 +87,42 @@ impl StateView {
         result
     }
 
+    /// Like `execute_cached`, for one read that may append its reply to `output`. Without an outcome
+    /// it appends nothing. `None` means that `execute_cached` must decide, as for an error reply.
+    #[doc(hidden)]
+    pub fn read_cached(
+        &self,
+        (database, seed): (u8, u64),
+        call: &ReadCall<'_>,
+        overlay: &mut Overlay,
+        output: &mut BytesMut,
+    ) -> std::result::Result<Option<ReadOutcome>, NotCached> {
+        let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
+        let (store, start) = (CachedStore::new(self.engine(), WORK_MAX), output.len());
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let mut environment = self.environment(time, seed);
+            environment.work_max = WORK_MAX;
+            Context::new(&store, overlay, environment, database)
+                .at_features(features_of_reads(features))
+                .read(call, output)
+        }));
+        overlay.roll_back();
+        let free_work = match store.large_bytes.get() {
+            bytes @ 1.. if only_shares(call.command) => bytes,
+            _ => 0,
+        };
+        let failure = match (result, store.failure.get()) {
+            (Ok(Ok(Some(mut outcome))), None) => {
+                outcome.work = outcome.work.saturating_sub(free_work);
+                return Ok(Some(outcome));
+            }
+            (Ok(Err(Error::OverBudget)), None) => Some(NotCached::TooLong),
+            (_, failure) => failure,
+        };
+        output.truncate(start);
+        failure.filter(|_| free_work == 0).map_or(Ok(None), Err)
+    }
+
     /// Prepares the lookups of the next commands; see [`kelp_redis::prefetch`].
     #[doc(hidden)]
     pub fn prefetch<'a>(&self, targets: impl Iterator<Item = Target<'a>>) {
@@ -135,10 +173,12 @@ fn shares_its_value(request: &Request) -> bool {
     let ([arguments], false) = (&request.commands[..], request.is_transaction) else {
         return false;
     };
-    Command::resolve(arguments).is_ok_and(|command| {
-        command.has(Flag::Fast)
-            || (command.group == Group::String && matches!(command.keys, Keys::OneKey))
-    })
+    Command::resolve(arguments).is_ok_and(only_shares)
+}
+
+fn only_shares(command: &Command) -> bool {
+    command.has(Flag::Fast)
+        || (command.group == Group::String && matches!(command.keys, Keys::OneKey))
 }
 
 /// A read view of the engine that fails where it would block or take long.
@@ -226,17 +266,27 @@ impl Store for CachedStore<'_> {
     ) -> Result<()> {
         /// Short values share buffers of this size.
         const BUFFER_BYTES: usize = 4 << 10;
-        let (mut rows, mut buffer) = (self.range(span, Direction::Forward), BytesMut::new());
+        let mut buffer = BytesMut::new();
+        self.visit_values(span, &mut |key_bytes, value| {
+            charge(key_bytes + value.len())?;
+            if buffer.capacity() < value.len() {
+                buffer = BytesMut::with_capacity(BUFFER_BYTES.max(value.len()));
+            }
+            buffer.extend_from_slice(value);
+            values.push(buffer.split().freeze());
+            Ok(())
+        })
+    }
+
+    fn visit_values(
+        &self,
+        span: Span,
+        visit: &mut dyn FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let mut rows = self.range(span, Direction::Forward);
         while let Some(row) = rows.next_borrowed() {
             match row {
-                Ok((key, value)) => {
-                    charge(key.len() + value.len())?;
-                    if buffer.capacity() < value.len() {
-                        buffer = BytesMut::with_capacity(BUFFER_BYTES.max(value.len()));
-                    }
-                    buffer.extend_from_slice(value);
-                    values.push(buffer.split().freeze());
-                }
+                Ok((key, value)) => visit(key.len(), value)?,
                 Err(error) => {
                     self.interrupted(&error).transpose()?;
                 }

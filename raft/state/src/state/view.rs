@@ -381,7 +381,8 @@ impl StateView {
             let version = version.transpose().ok()?.unwrap_or(features::FIRST);
             self.features.get_or_init(|| version);
         }
-        Some((self.time().ok()?, *self.features.get()?))
+        let time = self.applied.get()?.map(|record| record.time);
+        Some((time.unwrap_or_default(), *self.features.get()?))
     }
 
     #[inline]

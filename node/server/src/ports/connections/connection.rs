@@ -116,7 +116,8 @@ pub(crate) trait ProtocolSession {
     fn memory_use(&self) -> &MemoryUse;
     /// Frees the queues of an idle connection.
     fn release_queues(&mut self);
-    /// Consumes one frame. After `Incomplete`, the next call gets the same bytes plus more.
+    /// Consumes one frame, or several that are answered at once.
+    /// After `Incomplete`, the next call gets the same bytes plus more.
     fn frame(&mut self, input: &[u8]) -> Frame;
     /// Writes the closing message for a client that closed in the middle of this frame.
     fn cut_short(&mut self, input: &[u8]);

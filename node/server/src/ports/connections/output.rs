@@ -13,7 +13,7 @@ pub(crate) const BYTES_KEPT: usize = 64 << 10;
 /// Test: `a_small_buffer_is_used_again`.
 #[derive(Default)]
 pub(crate) struct Output {
-    /// Replies are appended here. Only [`Output::sent`] may remove bytes.
+    /// Replies are appended here. Only [`Output::sent`] may remove bytes at the front.
     pub(crate) bytes: BytesMut,
     front: usize,
     capacity: usize,
@@ -51,6 +51,17 @@ impl Output {
         }
     }
 
+    /// Takes back what was appended behind `length` bytes, and the memory if it was much.
+    pub(crate) fn truncate(&mut self, length: usize) {
+        self.bytes.truncate(length);
+        if self.allocated() > BYTES_KEPT.max(4 * length) {
+            *self = Self {
+                bytes: BytesMut::from(&self.bytes[..]),
+                ..Self::default()
+            };
+        }
+    }
+
     /// Discards unsent bytes.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
@@ -70,6 +81,14 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_reply_that_is_taken_back_keeps_no_memory() {
+        let mut output = Output::default();
+        output.bytes.resize(2 * BYTES_KEPT, 7);
+        output.truncate(3);
+        assert_eq!((&output.bytes[..], output.allocated()), (&[7; 3][..], 3));
+    }
 
     #[test]
     fn sent_bytes_still_count_until_their_memory_is_given_back() {

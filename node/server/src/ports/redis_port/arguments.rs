@@ -12,6 +12,8 @@ use super::answer::Answer;
 pub(super) struct Arguments<'a> {
     /// The name comes first.
     pub(super) sent: RespArguments<'a>,
+    /// The buffer that holds them, if it is a copy of the input.
+    pub(super) frozen: Option<&'a Bytes>,
     first: &'a [u8],
     copy: OnceCell<Vec<Bytes>>,
     /// What they mean to an opcode. In a plan, it would be copied with every command.
@@ -23,6 +25,7 @@ impl<'a> Arguments<'a> {
     pub(super) fn new(sent: RespArguments<'a>) -> Self {
         Self {
             sent,
+            frozen: None,
             first: sent.get(1).unwrap_or_default(),
             copy: OnceCell::new(),
             operation: OnceCell::new(),

@@ -25,8 +25,6 @@ pub(super) struct Pass {
     served_bytes: usize,
     /// The bytes that had arrived behind the last parsed command.
     arrived_bytes: usize,
-    /// The bytes behind the last parsed command whose rows were prefetched.
-    pub(super) prefetched_bytes: usize,
     /// Whether that command was answered directly.
     has_answered: bool,
     facts: NodeFacts,
@@ -46,19 +44,23 @@ impl Pass {
     #[inline]
     pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
         self.arrived_bytes = input_bytes - bytes;
-        self.prefetched_bytes = self.prefetched_bytes.saturating_sub(bytes);
+        self.has_answered = false;
         match self.served_bytes.checked_sub(bytes) {
             Some(left) => self.served_bytes = left,
             None => self.view = None,
         }
     }
 
-    /// Whether a read was just answered, and is followed by a pipeline that is not prefetched.
+    /// Whether the last parsed command was answered directly.
     #[inline]
-    pub(super) fn take_prefetch_wish(&mut self) -> bool {
-        std::mem::take(&mut self.has_answered)
-            && self.prefetched_bytes == 0
-            && self.arrived_bytes >= PIPELINE_BYTES_MIN
+    pub(super) fn has_answered(&self) -> bool {
+        self.has_answered
+    }
+
+    /// Whether the input behind the last parsed command may be worth a prefetch.
+    #[inline]
+    pub(super) fn has_pipeline(&self) -> bool {
+        self.arrived_bytes >= PIPELINE_BYTES_MIN
     }
 
     /// Whether input had arrived behind the last parsed command.

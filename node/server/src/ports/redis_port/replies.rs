@@ -54,7 +54,11 @@ impl Replies {
     /// Whether a reply from memory may be encoded now. Otherwise it must wait as a disk read does.
     #[inline]
     pub(super) fn has_memory_for(&self, reply: &Reply) -> bool {
-        let bytes = reply.bytes();
+        self.has_memory(reply.bytes())
+    }
+
+    #[inline]
+    pub(super) fn has_memory(&self, bytes: usize) -> bool {
         bytes <= SMALL_REPLY_BYTES || bytes <= self.memory.reply_bytes_free()
     }
 

@@ -7,6 +7,7 @@
 //! `dispatch` is the place to start. The session has no socket: the connection feeds it bytes,
 //! mailbox messages and ReadIndex results, and sends its output.
 
+mod ahead;
 mod dispatch;
 mod guard;
 mod obstacles;
@@ -21,6 +22,7 @@ use kelp_seams::Monotonic;
 use kelp_wire::{RespLimits, RespParser, RespStep, Status};
 
 use super::RedisContext;
+use super::arguments::Arguments;
 use super::connection::Input;
 use super::connection::login::Login;
 use super::held::held_time_max;
@@ -30,7 +32,6 @@ use super::outage::keeps_waiting;
 use super::replies::Replies;
 use super::run::Runners;
 use super::run::parts::{Parts, TimeSlice};
-use super::run::view::prefetch::prefetch;
 use crate::access::AccessGate;
 use crate::observe::ReadAhead;
 use crate::ports::connections::caller::Caller;
@@ -223,21 +224,20 @@ impl ProtocolSession for Session {
         }
         match self.parser.parse(input) {
             Ok(RespStep::Command {
-                consumed: bytes,
+                consumed: mut bytes,
                 arguments,
             }) => {
-                parts.pass.begin_command(bytes, input.len());
                 let flow = copy_step(bytes, || {
-                    dispatch::command(runners, parts, arguments, bytes)
+                    let (row, arguments) =
+                        (dispatch::row_of(arguments), &mut Arguments::new(arguments));
+                    dispatch::take(runners, parts, row, arguments, input, bytes)
                 });
-                if parts.pass.take_prefetch_wish() {
-                    prefetch(parts, &input[bytes..]);
-                }
-                runners.blocking.end_command(parts, input, bytes);
                 let Some(flow) = flow else {
                     return Frame::Later;
                 };
-                parts.replies.recorder.activity.input_bytes += bytes as u64;
+                if parts.pass.has_answered() && parts.pass.has_pipeline() {
+                    bytes += ahead::take_reads(self, &input[bytes..]);
+                }
                 Frame::Taken { bytes, flow }
             }
             step if sizes::is_oversized(parts, &step) => {

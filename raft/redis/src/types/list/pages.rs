@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::sequence::{End, List};
 use crate::collection::tree::Tree;
+use crate::sink::Sink;
 use crate::{COSTS_FEATURES, Context, Direction, Result, WORK_MAX};
 
 /// As for the names of members. The offsets within a page have 16 bits.
@@ -111,10 +112,17 @@ impl List {
     }
 }
 
-/// The elements at `indexes`, which exist and are not empty.
-pub(super) fn read(context: &Context<'_>, tree: &Tree, indexes: Range<u64>) -> Result<Vec<Bytes>> {
+/// Adds the elements at `indexes`, which exist and are not empty.
+pub(super) fn read(
+    context: &Context<'_>,
+    tree: &Tree,
+    indexes: Range<u64>,
+    sink: &mut Sink<'_, Bytes>,
+) -> Result<()> {
     let mut cursor = tree.cursor_at(context, indexes.start, Direction::Forward)?;
-    indexes
-        .map(|_| cursor.pass_existing().map(|entry| entry.share(entry.value)))
-        .collect()
+    for _ in indexes {
+        let entry = cursor.pass_existing()?;
+        sink.lend(entry.value, || entry.share(entry.value));
+    }
+    Ok(())
 }

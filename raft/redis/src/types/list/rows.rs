@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes};
 use super::sequence::{End, List, Occurrence};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::StackKey;
+use crate::sink::Sink;
 use crate::{Context, Direction, Error, Result, Span};
 
 /// The table of the elements.
@@ -21,12 +22,13 @@ const REWRITE_HOLES_MIN: u64 = 1_024;
 const REWRITE_BYTES_MAX: u64 = 4 << 20;
 
 impl List {
-    /// The elements at `indexes`, which are not empty.
+    /// Adds the elements at `indexes`, which are not empty.
     pub(super) fn read_rows(
         &self,
         context: &Context<'_>,
         indexes: Range<u64>,
-    ) -> Result<Vec<Bytes>> {
+        sink: &mut Sink<'_, Bytes>,
+    ) -> Result<()> {
         let count = indexes.end - indexes.start;
         context.require(count, self.collection.row_work_min())?;
         let start = self.position_of(context, indexes.start)?;
@@ -35,19 +37,23 @@ impl List {
             _ => self.position_of(context, indexes.end - 1)?,
         };
         // `require` has bounded the count.
-        let mut items = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
+        sink.reserve(usize::try_from(count).unwrap_or(0));
         if end == start + count && count <= POINT_READS_MAX {
             let table = self.collection.row_key(ELEMENTS, &[]);
             for position in start..end {
-                items.extend(context.get(&StackKey::join(&[&table, &position.to_be_bytes()]))?);
+                if let Some(item) =
+                    context.get(&StackKey::join(&[&table, &position.to_be_bytes()]))?
+                {
+                    sink.push(item, std::convert::identity);
+                }
             }
         } else {
-            context.scan_values(self.span(ELEMENTS, &(start..end)), &mut items)?;
+            context.scan_values(self.span(ELEMENTS, &(start..end)), sink)?;
         }
-        if items.len() as u64 != count {
+        if matches!(sink, Sink::Items(items) if items.len() as u64 != count) {
             return Err(Error::Corrupt("list"));
         }
-        Ok(items)
+        Ok(())
     }
 
     pub(super) fn put_row(

@@ -11,6 +11,7 @@ use super::rows::ELEMENTS;
 use crate::arguments::keyword;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
+use crate::sink::Sink;
 use crate::{Context, Direction, Error, Kind, Result};
 
 /// Set while the list is estimated to be too large for one listpack of Redis.
@@ -91,19 +92,33 @@ impl List {
 
     /// The elements at `indexes`, which exist.
     pub(super) fn read(&self, context: &Context<'_>, indexes: Range<u64>) -> Result<Vec<Bytes>> {
+        self.read_into(context, indexes, Sink::collecting())
+    }
+
+    /// Like `read`. Returns what `sink` keeps.
+    pub(super) fn read_into(
+        &self,
+        context: &Context<'_>,
+        indexes: Range<u64>,
+        mut sink: Sink<'_, Bytes>,
+    ) -> Result<Vec<Bytes>> {
         if indexes.is_empty() {
-            return Ok(Vec::new());
+            return sink.finish();
         }
-        context.charge(ROW_WORK.saturating_mul(indexes.end - indexes.start))?;
+        let count = indexes.end - indexes.start;
+        context.charge(ROW_WORK.saturating_mul(count))?;
         if let Some(tree) = self.collection.tree() {
-            return pages::read(context, tree, indexes);
+            pages::read(context, tree, indexes, &mut sink)?;
+        } else if self.collection.is_inline() {
+            let inline = &self.collection.inline;
+            sink.reserve(slot(count));
+            for (item, _) in inline.range(slot(indexes.start)..slot(indexes.end)) {
+                sink.lend(item, || inline.share(item));
+            }
+        } else {
+            self.read_rows(context, indexes, &mut sink)?;
         }
-        if !self.collection.is_inline() {
-            return self.read_rows(context, indexes);
-        }
-        let inline = &self.collection.inline;
-        let items = inline.range(slot(indexes.start)..slot(indexes.end));
-        Ok(items.map(|(item, _)| inline.share(item)).collect())
+        sink.finish()
     }
 
     /// Up to `found_max` occurrences of `value` within `compared_max` elements from an end.

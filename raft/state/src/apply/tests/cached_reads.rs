@@ -1,7 +1,8 @@
 //! Requests that run from memory alone, on states that apply has written.
 
+use kelp_redis::command::Command as Row;
 use kelp_redis::table::{self, Flag};
-use kelp_redis::{Outcome, Overlay, Reply, Settings};
+use kelp_redis::{Outcome, Overlay, ReadCall, Reply, Settings};
 
 use super::redis::{LARGE, filled};
 use super::*;
@@ -25,7 +26,40 @@ fn cached_as(view: &StateView, line: &str, trial: Option<Settings>) -> Result<Ou
 }
 
 fn cached(view: &StateView, line: &str) -> Result<Reply, NotCached> {
-    cached_as(view, line, None).map(|outcome| outcome.reply)
+    let result = cached_as(view, line, None);
+    if let Ok(command) = Row::resolve(&split(line))
+        && command.has(Flag::ReadOnly)
+        && !command.has(Flag::MayWrite)
+    {
+        check_read(view, command, line, result.as_ref().ok());
+    }
+    result.map(|outcome| outcome.reply)
+}
+
+/// A single read has the reply and the work of its request, or it leaves the output as it was.
+fn check_read(view: &StateView, command: &'static Row, line: &str, expected: Option<&Outcome>) {
+    let kelp_redis::Request {
+        commands, version, ..
+    } = request(line);
+    let call = ReadCall {
+        command,
+        arguments: &commands[0],
+        version,
+        rights: None,
+    };
+    let (mut overlay, mut output) = (Overlay::default(), BytesMut::from("earlier"));
+    let mut wanted = output.clone();
+    if let Ok(Some(read)) = view.read_cached((0, 1), &call, &mut overlay, &mut output) {
+        let expected = expected.unwrap();
+        assert_eq!(read.work, expected.work, "{line}");
+        expected.reply.encode_into(version, &mut wanted);
+        if let Some(reply) = read.reply {
+            assert_ne!(command.name, "lrange", "it has a sink");
+            reply.encode_into(version, &mut output);
+        }
+    }
+    assert_eq!(output, wanted, "{line}");
+    assert!(overlay.is_empty(), "{line}");
 }
 
 fn from_disk(view: &StateView, line: &str) -> Reply {
@@ -84,7 +118,10 @@ fn a_thousand_elements_are_within_the_budget_and_many_more_are_not() {
         ] {
             assert_eq!(cached(&view, line), Ok(from_disk(&view, line)), "{line}");
         }
-        assert_eq!(cached(&view, "lrange l 0 -1"), Err(NotCached::TooLong));
+        // The first one fails when most of its elements are in the output.
+        for line in ["lrange l 0 2499", "lrange l 0 -1"] {
+            assert_eq!(cached(&view, line), Err(NotCached::TooLong));
+        }
     }
 }
 

@@ -5,7 +5,6 @@
 //! pipeline it cannot be, and sees the key until the next sweep.
 
 mod cached_reads;
-pub(crate) mod prefetch;
 pub(crate) mod scan;
 mod scripts;
 
@@ -17,6 +16,7 @@ use kelp_raft::{NotCached, StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::command::Command;
+use kelp_redis::route::Route;
 use kelp_redis::table::Flag;
 use kelp_redis::{Lookups, Reply, Request};
 use kelp_wire::{RespEncoder, Status};
@@ -42,7 +42,7 @@ use crate::ports::redis_port::replies::recorder::Finished;
 use crate::ports::redis_port::timeouts::DEADLINE;
 use crate::ports::shard::check_read;
 
-use cached_reads::{CachedReads, Site};
+use cached_reads::{CachedReads, LoadedArguments, Site};
 
 /// The status of a read that met an overdue key.
 const OVERDUE: Status = Status::NotFound;
@@ -52,12 +52,14 @@ const GET_WORK: u64 = 400;
 
 pub(crate) struct View {
     cached_reads: CachedReads,
+    loaded: LoadedArguments,
 }
 
 impl View {
     pub(crate) fn new(context: &RedisContext) -> Self {
         Self {
             cached_reads: CachedReads::new(context),
+            loaded: LoadedArguments::default(),
         }
     }
 
@@ -111,27 +113,41 @@ impl View {
             database: parts.connection.database,
             trial: None,
         };
-        self.cached_reads.load(
-            incoming.arguments.sent,
-            incoming.bytes,
-            parts.connection.version,
+        let arguments = self.loaded.load(incoming.arguments, incoming.bytes);
+        let answered = self.cached_reads.answer(
+            &site,
+            (incoming.command, arguments, parts.connection.version),
+            &parts.connection.login,
+            &mut parts.time_slice,
+            &mut parts.replies,
         );
-        let outcome =
-            self.cached_reads
-                .execute(site, &parts.connection.login, &mut parts.time_slice, None);
-        self.cached_reads.unload(incoming.bytes);
-        match &outcome {
-            // An error needs a slot, by which it is counted.
-            Ok(outcome) if !outcome.saw_overdue && !matches!(outcome.reply, Reply::Error(_)) => {
-                answer_directly(
-                    parts,
-                    incoming.command,
-                    &outcome.reply,
-                    self.cached_reads.lookups,
-                )
-            }
-            _ => None,
-        }
+        self.loaded.unload(incoming.bytes);
+        answered.map(|()| count_answered(parts, incoming.command))
+    }
+
+    /// Like [`View::read_directly`], for a single read that has a slot, if its reply is the next.
+    fn answer_next(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        site: &Site<'_>,
+        request: &Request,
+    ) -> Option<()> {
+        let slots = &parts.replies.slots;
+        (mark.slot == slots.next_reply() && !slots.is_silent(mark.slot)).then_some(())?;
+        let command = mark
+            .command
+            .filter(|command| command.route == Route::View && command.has(Flag::ReadOnly))?;
+        let read = (command, &request.commands[0][..], mark.version);
+        self.cached_reads.answer(
+            site,
+            read,
+            &parts.connection.login,
+            &mut parts.time_slice,
+            &mut parts.replies,
+        )?;
+        parts.answer_copy(mark, &[]);
+        Some(())
     }
 
     fn serve(&mut self, parts: &mut Parts, mark: Mark, mut read: Read, view: Arc<StateView>) {
@@ -236,11 +252,17 @@ impl View {
             database: call.database,
             trial: None,
         };
+        if self
+            .answer_next(parts, mark, &site, &call.request)
+            .is_some()
+        {
+            return;
+        }
         let cached = self.cached_reads.execute(
             site,
             &parts.connection.login,
             &mut parts.time_slice,
-            Some(&call.request),
+            &call.request,
         );
         let is_long = matches!(cached, Err(NotCached::TooLong));
         if let Ok(outcome) = cached
@@ -357,12 +379,12 @@ fn get_directly(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Option<()> {
         incoming.arguments.first(),
     )?;
     parts.time_slice.add(GET_WORK);
-    answer_directly(
-        parts,
-        incoming.command,
-        &reply,
-        Lookups::one(!matches!(reply, Reply::Null)),
-    )
+    let replies = &mut parts.replies;
+    replies.has_memory_for(&reply).then_some(())?;
+    replies.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
+    reply.encode_into(parts.connection.version, &mut replies.memory.output.bytes);
+    count_answered(parts, incoming.command);
+    Some(())
 }
 
 /// Whether a read needs no reply slot: for its order, for CLIENT REPLY or for SLOWLOG.
@@ -392,24 +414,12 @@ fn take_new_view(parts: &mut Parts) -> bool {
     parts.pass.view().is_some() && !parts.connection.follow_table(&mut parts.replies) && has_slots
 }
 
-/// Appends the reply to a read that has no slot. Without memory for it, it does nothing and
-/// returns `None`.
+/// Accounts for a read that has no slot, and whose reply is in the output.
 #[inline]
-fn answer_directly(
-    parts: &mut Parts,
-    command: &'static Command,
-    reply: &Reply,
-    lookups: Lookups,
-) -> Option<()> {
-    parts.replies.has_memory_for(reply).then_some(())?;
+fn count_answered(parts: &mut Parts, command: &'static Command) {
     let started = parts.now();
     parts.replies.slots.skip();
     parts.pass.note_answered(command);
-    parts.replies.recorder.activity.lookups += lookups;
-    reply.encode_into(
-        parts.connection.version,
-        &mut parts.replies.memory.output.bytes,
-    );
     let finished = Finished {
         command: Some(command.index),
         kind: RequestKind::Read,
@@ -417,7 +427,6 @@ fn answer_directly(
         started,
     };
     parts.replies.recorder.count(&parts.context, finished);
-    Some(())
 }
 
 /// Checks a read that has its view.

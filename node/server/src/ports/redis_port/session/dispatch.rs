@@ -15,28 +15,49 @@ use crate::ports::redis_port::run::incoming::Incoming;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::run::relay::{Admitted, take_preamble};
 
-/// Takes a command of length `bytes`. `None`: nothing has happened, and it must be presented again.
+/// The row of a command's name, if clients may call it.
 #[inline]
-pub(super) fn command(
+pub(super) fn row_of(sent: RespArguments<'_>) -> Option<&'static Command> {
+    Command::find(sent.get(0)?).filter(|command| !command.has(Flag::Internal))
+}
+
+/// Takes the command in the first `bytes` of `input`. `found` is its [`row_of`].
+/// `None`: nothing has happened, and it must be presented again.
+pub(super) fn take(
     runners: &mut Runners,
     parts: &mut Parts,
-    sent: RespArguments<'_>,
+    found: Option<&'static Command>,
+    arguments: &mut Arguments<'_>,
+    input: &[u8],
     bytes: usize,
 ) -> Option<Flow> {
+    parts.pass.begin_command(bytes, input.len());
+    let flow = command(runners, parts, found, arguments, bytes);
+    runners.blocking.end_command(parts, input, bytes);
+    flow.inspect(|_| parts.replies.recorder.activity.input_bytes += bytes as u64)
+}
+
+#[inline]
+fn command(
+    runners: &mut Runners,
+    parts: &mut Parts,
+    mut found: Option<&'static Command>,
+    arguments: &mut Arguments<'_>,
+    bytes: usize,
+) -> Option<Flow> {
+    let sent = arguments.sent;
     let Some(name) = sent.get(0) else {
         return Some(Flow::Continue);
     };
-    if guard::is_http(name) {
+    if found.is_none() && guard::is_http(name) {
         // It gets no reply that a web page could read.
         guard::note_wrong_protocol(parts, &"it sent an HTTP request");
         parts.context.metrics.failed(Status::BadRequest);
         return Some(Flow::Close);
     }
-    let mut found = Command::find(name).filter(|command| !command.has(Flag::Internal));
     if found.is_none() && take_preamble(parts, name, sent).is_some() {
         return Some(Flow::Continue);
     }
-    let arguments = &mut Arguments::new(sent);
     let allowed = if parts.connection.is_sentinel() && sentinel_mode::lacks(name) {
         found = None;
         Err(sentinel_mode::unknown_command(name))

@@ -6,16 +6,19 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use kelp_raft::shard::SlotGuard;
 use kelp_raft::{CachedRequest, NotCached, StateView};
 use kelp_redis::acl::Rights;
-use kelp_redis::{Lookups, Outcome, Overlay, Request, Settings};
-use kelp_wire::{RespArguments, RespVersion};
+use kelp_redis::command::Command;
+use kelp_redis::{Lookups, Outcome, Overlay, ReadCall, Reply, Request, Settings};
+use kelp_wire::RespVersion;
 
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::login::Login;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::parts::{TURN_WORK_MAX, TimeSlice};
 
 /// The work that a read which has failed here counts as, unless it has used its whole budget.
@@ -32,10 +35,6 @@ const SEED_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// What the reads of one connection share, so that none allocates or writes to shared memory.
 pub(crate) struct CachedReads {
-    /// The command that is answered while it is parsed. It has no arguments otherwise.
-    request: Request,
-    /// The bytes of those arguments.
-    buffer: BytesMut,
     /// Empty, and dropped with the pass, because it remembers each script.
     overlay: Option<Overlay>,
     seed: u64,
@@ -45,6 +44,14 @@ pub(crate) struct CachedReads {
     failed: Option<(u64, NotCached)>,
     /// Those of the last request. They count if its outcome becomes the reply.
     pub(crate) lookups: Lookups,
+}
+
+/// The arguments of the read that is answered while it is parsed, in the form that handlers take.
+#[derive(Default)]
+pub(crate) struct LoadedArguments {
+    words: Vec<Bytes>,
+    /// Their bytes, unless they are in a frozen buffer already.
+    buffer: BytesMut,
 }
 
 /// Where a request runs. See [`CachedRequest`].
@@ -60,8 +67,6 @@ pub(crate) struct Site<'a> {
 impl CachedReads {
     pub(crate) fn new(context: &RedisContext) -> Self {
         Self {
-            request: Request::command(Vec::new(), RespVersion::default()),
-            buffer: BytesMut::new(),
             overlay: None,
             seed: context.next_seed(),
             rights: None,
@@ -75,15 +80,83 @@ impl CachedReads {
         self.overlay = None;
     }
 
-    /// Runs a request with the rights of the connection's user. `None` is the loaded one.
+    /// Runs a request with the rights of the connection's user.
     pub(crate) fn execute(
         &mut self,
         site: Site<'_>,
         login: &Login,
         time_slice: &mut TimeSlice,
-        request: Option<&Request>,
+        request: &Request,
     ) -> Result<Outcome, NotCached> {
-        if let Some((_, failure)) = self.failed.filter(|(slot, _)| *slot == site.slot) {
+        let rights = self.begin(site.slot, login)?;
+        let call = CachedRequest {
+            database: site.database,
+            request,
+            seed: self.seed,
+            rights,
+            trial: site.trial,
+        };
+        let overlay = self.overlay.get_or_insert_default();
+        let (result, lookups) = Lookups::of(|| site.view.execute_cached(call, overlay));
+        self.lookups = lookups;
+        match &result {
+            Ok(outcome) => time_slice.add(outcome.work),
+            Err(failure) => self.fail(site.slot, *failure, time_slice),
+        }
+        result
+    }
+
+    /// Appends the reply to a read to the output, where it must be the next, and counts its lookups.
+    /// `None`: the output is unchanged, and the read needs [`CachedReads::execute`].
+    #[inline]
+    pub(crate) fn answer(
+        &mut self,
+        site: &Site<'_>,
+        (command, arguments, version): (&'static Command, &[Bytes], RespVersion),
+        login: &Login,
+        time_slice: &mut TimeSlice,
+        replies: &mut Replies,
+    ) -> Option<()> {
+        let rights = self.begin(site.slot, login).ok()?;
+        let call = ReadCall {
+            command,
+            arguments,
+            version,
+            rights,
+        };
+        let (overlay, output) = (
+            self.overlay.get_or_insert_default(),
+            &mut replies.memory.output.bytes,
+        );
+        let start = output.len();
+        let (result, lookups) = Lookups::of(|| {
+            site.view
+                .read_cached((site.database, self.seed), &call, overlay, output)
+        });
+        let appended_bytes = output.len() - start;
+        match &result {
+            Ok(Some(outcome)) => {
+                time_slice.add(outcome.work);
+                if replies.has_memory(outcome.reply.as_ref().map_or(appended_bytes, Reply::bytes)) {
+                    if let Some(reply) = &outcome.reply {
+                        reply.encode_into(version, &mut replies.memory.output.bytes);
+                    }
+                    replies.recorder.activity.lookups += lookups;
+                    return Some(());
+                }
+            }
+            // The next try counts the same work.
+            Ok(None) => {}
+            Err(failure) => self.fail(site.slot, *failure, time_slice),
+        }
+        replies.memory.output.truncate(start);
+        None
+    }
+
+    /// Chooses the seed, and returns the rights of the user unless they allow everything.
+    #[inline]
+    fn begin<'l>(&mut self, slot: u64, login: &'l Login) -> Result<Option<&'l Rights>, NotCached> {
+        if let Some((_, failure)) = self.failed.filter(|(failed, _)| *failed == slot) {
             return Err(failure);
         }
         let rights = &login.gate.user().ok_or(NotCached::MayBlock)?.rights;
@@ -92,49 +165,41 @@ impl CachedReads {
             _ => self.rights.insert((Arc::clone(rights), rights.are_all())).1,
         };
         self.seed = self.seed.wrapping_add(SEED_STEP);
-        let call = CachedRequest {
-            database: site.database,
-            request: request.unwrap_or(&self.request),
-            seed: self.seed,
-            rights: (!are_all).then_some(&**rights),
-            trial: site.trial,
-        };
-        let overlay = self.overlay.get_or_insert_default();
-        let (result, lookups) = Lookups::of(|| site.view.execute_cached(call, overlay));
-        self.lookups = lookups;
-        time_slice.add(match &result {
-            Ok(outcome) => outcome.work,
-            Err(NotCached::MayBlock) => FAILED_WORK,
-            Err(NotCached::TooLong) => TURN_WORK_MAX,
-        });
-        if let Err(failure) = result {
-            self.failed = Some((site.slot, failure));
-        }
-        result
+        Ok((!are_all).then_some(&**rights))
     }
 
-    /// Makes `arguments` the request that [`CachedReads::execute`] runs if it is given none.
-    pub(crate) fn load(
-        &mut self,
-        arguments: RespArguments<'_>,
-        bytes: usize,
-        version: RespVersion,
-    ) {
-        self.request.version = version;
-        // This reuses the memory, because the arguments of the last command were dropped.
-        self.buffer.reserve(bytes);
-        let copies = arguments.from(0).map(|argument| {
-            self.buffer.extend_from_slice(argument);
-            self.buffer.split().freeze()
+    fn fail(&mut self, slot: u64, failure: NotCached, time_slice: &mut TimeSlice) {
+        self.failed = Some((slot, failure));
+        time_slice.add(match failure {
+            NotCached::MayBlock => FAILED_WORK,
+            NotCached::TooLong => TURN_WORK_MAX,
         });
-        self.request.commands[0].extend(copies);
+    }
+}
+
+impl LoadedArguments {
+    /// Takes those of a command of `bytes`.
+    #[inline]
+    pub(crate) fn load(&mut self, arguments: &Arguments<'_>, bytes: usize) -> &[Bytes] {
+        let sent = arguments.sent.from(0);
+        if let Some(frozen) = arguments.frozen {
+            self.words.extend(sent.map(|word| frozen.slice_ref(word)));
+        } else {
+            // This reuses the memory, because the arguments of the last command were dropped.
+            self.buffer.reserve(bytes);
+            self.words.extend(sent.map(|word| {
+                self.buffer.extend_from_slice(word);
+                self.buffer.split().freeze()
+            }));
+        }
+        &self.words
     }
 
     /// Drops the arguments of a command that had `bytes`.
+    #[inline]
     pub(crate) fn unload(&mut self, bytes: usize) {
-        let arguments = &mut self.request.commands[0];
-        arguments.clear();
-        arguments.shrink_to(KEPT_ARGUMENT_COUNT_MAX);
+        self.words.clear();
+        self.words.shrink_to(KEPT_ARGUMENT_COUNT_MAX);
         if bytes > KEPT_BYTES_MAX {
             self.buffer = BytesMut::new();
         }

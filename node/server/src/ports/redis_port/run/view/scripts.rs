@@ -58,13 +58,12 @@ impl View {
                 database: call.database,
                 trial,
             };
-            let request = Some(&call.request);
             self.cached_reads
                 .execute(
                     site,
                     &parts.connection.login,
                     &mut parts.time_slice,
-                    request,
+                    &call.request,
                 )
                 .ok()
         });
