@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::heap::HashedText;
+use crate::heap::Strings;
 use crate::{Text, Value};
 
 /// A slot of the current call, from 0.
@@ -18,7 +18,9 @@ pub(crate) const FIRST_CONSTANT: Operand = 256;
 #[derive(Debug)]
 pub struct Chunk {
     pub(crate) main: Rc<Prototype>,
-    pub(crate) constants: Vec<Constant>,
+    /// The id of a string is its position in `strings`.
+    pub(crate) constants: Vec<Value>,
+    pub(crate) strings: Strings,
     pub(crate) bytes: usize,
 }
 
@@ -27,12 +29,6 @@ impl Chunk {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
-}
-
-#[derive(Debug)]
-pub(crate) enum Constant {
-    Plain(Value),
-    String(HashedText),
 }
 
 /// The code of one function.

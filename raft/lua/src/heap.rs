@@ -2,6 +2,7 @@
 //! never by `size_of` or the capacity of an allocation.
 
 mod collector;
+mod constants;
 mod meter;
 mod restore;
 mod table;
@@ -10,6 +11,7 @@ use std::cell::Cell;
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
+pub(crate) use constants::Strings;
 pub(crate) use meter::Meter;
 pub(crate) use table::Table;
 

@@ -12,7 +12,6 @@ use std::mem;
 pub(crate) use calls::Thread;
 pub use checkpoint::Checkpoint;
 
-use crate::code::Constant;
 use crate::heap::{Body, Function, HashedText, Heap, Meter, SPARE_SLOTS_MAX, Table};
 use crate::library::{self, JsonOptions};
 use crate::{Chunk, Id, Result, Text, Value, number};
@@ -142,14 +141,7 @@ impl Vm<'_> {
         let heap = &mut self.heap;
         heap.meter.allocate_code(chunk.bytes)?;
         let first = heap.roots.len();
-        for constant in &chunk.constants {
-            heap.roots.push(match constant {
-                Constant::Plain(value) => *value,
-                Constant::String(text) => {
-                    Value::String(heap.strings.insert(text.clone(), &mut heap.meter)?)
-                }
-            });
-        }
+        heap.add_constants(&chunk.constants, &chunk.strings)?;
         self.function(Body::Lua(chunk.main.clone(), first), Box::default())
     }
 

@@ -12,9 +12,9 @@ use super::tree::{
 };
 use super::{Failure, Result};
 use crate::code::{
-    Capture, Chunk, Constant, FIRST_CONSTANT, Instruction, Operand, Origin, Prototype, Register,
+    Capture, Chunk, FIRST_CONSTANT, Instruction, Operand, Origin, Prototype, Register,
 };
-use crate::heap::HashedText;
+use crate::heap::{HashedText, Strings};
 use crate::{Text, Value};
 
 /// Registers of one function, as in Lua 5.1.
@@ -39,6 +39,7 @@ pub(super) fn generate(main: &Function, variables: &[Variable], name: &[u8]) -> 
     Ok(Chunk {
         main,
         constants: generator.constants,
+        strings: generator.texts,
         bytes: generator.bytes + name_bytes,
     })
 }
@@ -48,7 +49,8 @@ pub(super) struct Generator<'a> {
     variables: &'a [Variable],
     /// The register of each variable in the function that declares it.
     registers: Vec<Register>,
-    constants: Vec<Constant>,
+    constants: Vec<Value>,
+    texts: Strings,
     strings: BTreeMap<Name, Operand>,
     literals: BTreeMap<(&'static str, u64), Operand>,
     chunk_name: Text,
@@ -211,7 +213,8 @@ impl Generator<'_> {
             // Each run then copies the hash instead of computing it.
             constant.hash();
             self.bytes += ITEM_BYTES + text.len();
-            self.constants.push(Constant::String(constant));
+            self.constants
+                .push(Value::String(self.texts.push(constant)));
             FIRST_CONSTANT + self.constants.len() as Operand - 1
         })
     }
@@ -224,7 +227,7 @@ impl Generator<'_> {
         let key = (value.type_name(), bits);
         *self.literals.entry(key).or_insert_with(|| {
             self.bytes += ITEM_BYTES;
-            self.constants.push(Constant::Plain(value));
+            self.constants.push(value);
             FIRST_CONSTANT + self.constants.len() as Operand - 1
         })
     }

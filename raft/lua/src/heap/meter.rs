@@ -5,7 +5,7 @@ use std::cell::Cell;
 use crate::{Limit, Result, RunOptions};
 
 /// The bytes that one step copies, compares or hashes.
-const COPY_BYTES_PER_STEP: usize = 32;
+pub(super) const COPY_BYTES_PER_STEP: usize = 32;
 /// No collection runs below this size, so ordinary scripts never have one.
 const COLLECTION_BYTES_MIN: usize = 1 << 20;
 
@@ -85,6 +85,17 @@ impl Meter {
         self.admit(bytes)?;
         self.bytes += bytes;
         self.charge(bytes / COPY_BYTES_PER_STEP)
+    }
+
+    /// Counts many objects at once, if none of them can exceed a limit. Otherwise it counts nothing.
+    pub(super) fn try_allocate_all(&mut self, bytes: usize, steps: usize) -> bool {
+        let fits = self.admit(bytes).is_ok()
+            && self.steps().saturating_add(steps as u64) <= self.steps_max;
+        if fits {
+            self.bytes += bytes;
+            self.count(steps);
+        }
+        fits
     }
 
     pub(crate) fn allocate_code(&mut self, bytes: usize) -> Result {
