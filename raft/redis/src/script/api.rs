@@ -7,7 +7,7 @@ use kelp_lua::{self as lua, Host, Id, Value, Vm, truncate};
 use kelp_wire::RespVersion;
 
 use super::cache::Digest;
-use super::convert::{error_table, record, to_argument, to_value};
+use super::convert::{error_table, record, to_arguments, to_value};
 use super::register::{self, Registry};
 use super::visible::{asks_for_help, find, is_refused};
 use crate::command::{Command, Property};
@@ -226,8 +226,7 @@ fn command(vm: &Vm<'_>) -> lua::Result<std::result::Result<Vec<Bytes>, &'static 
     };
     let slow_count = values.iter().filter(is_slow).count();
     vm.charge(CALL_STEPS + ARGUMENT_STEPS * values.len() + DIGITS_STEPS * slow_count)?;
-    let mut arguments = Vec::with_capacity(values.len());
-    arguments.extend(values.iter().map_while(|value| to_argument(vm, *value)));
+    let arguments = to_arguments(vm, values);
     Ok(if values.is_empty() {
         Err("Please specify at least one argument for this redis lib call")
     } else if arguments.len() < values.len() {

@@ -164,13 +164,33 @@ fn bytes(vm: &mut Vm<'_>, string: Id) -> Result<Bytes> {
     Ok(vm.text(string).clone().into())
 }
 
-/// An argument of a command. A number keeps all its digits, unlike in `tostring`.
-pub(super) fn to_argument(vm: &Vm<'_>, value: Value) -> Option<Bytes> {
-    match value {
-        Value::String(string) => Some(vm.text(string).clone().into()),
-        Value::Number(number) => Some(format_float(without_nan_sign(number + 0.0)).into()),
-        _ => None,
+/// The arguments of a command, up to the first value that is none. A number keeps all its digits,
+/// unlike in `tostring`.
+pub(super) fn to_arguments(vm: &Vm<'_>, values: &[Value]) -> Vec<Bytes> {
+    /// The first short strings share one allocation, which a message may keep alive.
+    const SHARED_BYTES_MAX: usize = 128;
+    let mut shared = Vec::with_capacity(SHARED_BYTES_MAX);
+    for value in values {
+        if let Value::String(string) = *value
+            && let text = &**vm.text(string)
+            && shared.len() + text.len() <= SHARED_BYTES_MAX
+        {
+            shared.extend_from_slice(text);
+        }
     }
+    let (mut shared, mut arguments) = (Bytes::from(shared), Vec::with_capacity(values.len()));
+    for value in values {
+        arguments.push(match *value {
+            // A string that did not fit is longer than all that came into the buffer after it.
+            Value::String(string) if vm.text(string).len() <= shared.len() => {
+                shared.split_to(vm.text(string).len())
+            }
+            Value::String(string) => vm.text(string).clone().into(),
+            Value::Number(number) => format_float(without_nan_sign(number + 0.0)).into(),
+            _ => break,
+        });
+    }
+    arguments
 }
 
 /// Processors disagree on the sign of a computed NaN.

@@ -28,6 +28,15 @@ fn an_exceeded_limit_takes_back_all_writes_despite_pcall() {
 }
 
 #[test]
+fn short_and_long_arguments_of_a_call_keep_their_bytes() {
+    let code = "for n = 0, 130 do \
+        local sent = {('a'):rep(n), '', ('b'):rep(60), 7, ('c'):rep(200), 'd', ('e'):rep(59)} \
+        redis.call('rpush', n, unpack(sent)) \
+        assert(table.concat(redis.call('lrange', n, 0, -1), ',') == table.concat(sent, ',')) end return 1";
+    Server::new().check(&format!("eval \"{code}\" 0"), ":1");
+}
+
+#[test]
 fn commands_and_steps_count_towards_the_budget() {
     for code in [
         "while true do pcall(redis.pcall, 'incr', 'k') end",

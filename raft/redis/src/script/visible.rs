@@ -27,7 +27,7 @@ pub(super) fn find(context: &Context<'_>, arguments: &[Bytes]) -> Option<&'stati
             .get(index)
             .filter(|name| name.len() <= NAME_BYTES_MAX)
     };
-    let mut command = Command::find(name(0)?).filter(|command| !command.name.contains('|'))?;
+    let mut command = Command::find(name(0)?).filter(|command| !command.is_subcommand)?;
     if matches!(command.handler, Handler::Container) {
         command = Command::find(&[command.name.as_bytes(), b"|", name(1)?].concat())?;
     }
