@@ -2,6 +2,9 @@
 //!
 //! A cursor is the start of the next member's hash, so it is valid on every node and never expires.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use bytes::Bytes;
 
 use super::Collection;
@@ -17,6 +20,11 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 /// From feature version 9 on, a cursor lacks so many low bits of the hash. Lua's `tostring` keeps
 /// only 14 digits.
 const DROPPED_BITS: u32 = 16;
+/// Each page of a sorted set within these limits reads its whole tree. That takes about twice as long
+/// as the rows of the page without tombstones. In a larger set, more members share the tombstones.
+const TREE_PAGES_MAX: u64 = 32;
+const TREE_COUNT_MAX: u64 = 2_048;
+const TREE_BYTES_MAX: usize = 128 << 10;
 
 /// Runs a scan command. `show` turns a stored value into the text that follows its name, if any.
 pub(crate) fn scan(
@@ -48,8 +56,8 @@ pub(crate) fn scan(
     let pattern = pattern
         .filter(|text| *text != "*")
         .map(|text| Glob::new(text));
-    let (cursor, rows) = match only_page(context, &collection, cursor, count)? {
-        Some(rows) => (0, rows),
+    let (cursor, rows) = match page_from_tree(context, &collection, cursor, count)? {
+        Some(page) => page,
         None => page(context, &collection, cursor, count)?,
     };
     let mut items = Vec::new();
@@ -67,32 +75,65 @@ pub(crate) fn scan(
     Ok(reply(cursor, items))
 }
 
-/// All members of a sorted set, if they fit the first page. They come from its tree, because the rows
-/// of its names lie among the tombstones of all that it once had.
-fn only_page(
+/// Like `page`, for a sorted set of a few pages. It reads all members from the tree, because the rows
+/// of the names lie among the tombstones of all that the set once had.
+fn page_from_tree(
     context: &Context<'_>,
     set: &Collection,
     cursor: u64,
     count: u64,
-) -> Result<Option<Vec<Row>>> {
+) -> Result<Option<(u64, Vec<Row>)>> {
+    let is_whole =
+        cursor == 0 && set.count <= count.max(context.environment.inline_count_max as u64);
     if set.kind != Kind::SortedSet
-        || cursor != 0
-        || set.count > count.max(context.environment.inline_count_max as u64)
+        || !(is_whole || set.count <= TREE_COUNT_MAX.min(TREE_PAGES_MAX * count))
         || set.whole_tree().is_none()
         || !context.has_features(COSTS_FEATURES)
     {
         return Ok(None);
     }
+    let bytes_max = if is_whole {
+        PAGE_BYTES_MAX
+    } else {
+        TREE_BYTES_MAX
+    };
     let (mut rows, mut bytes) = (Vec::new(), 0);
     for row in set.members(context) {
         let row = row?;
         bytes += row.0.len() + row.1.len();
-        if bytes > PAGE_BYTES_MAX {
+        if bytes > bytes_max {
             return Ok(None);
         }
         rows.push(row);
     }
-    Ok(Some(rows))
+    if is_whole {
+        return Ok(Some((0, rows)));
+    }
+    let start = start_of(cursor, DROPPED_BITS);
+    let hashes = rows
+        .iter()
+        .enumerate()
+        .map(|(at, row)| Reverse((hash_of(&row.0), at)));
+    let mut rest: BinaryHeap<_> = hashes.filter(|Reverse((hash, _))| *hash >= start).collect();
+    let (mut page, mut last) = (Vec::new(), 0);
+    while let Some(Reverse((hash, at))) = rest.pop() {
+        let position = hash >> DROPPED_BITS;
+        if page.len() as u64 >= count && position != last {
+            return Ok(Some((position, page)));
+        }
+        last = position;
+        page.push(std::mem::take(&mut rows[at]));
+    }
+    Ok(Some((0, page)))
+}
+
+/// A larger cursor than `dropped` allows is a whole hash, of a scan that began at an earlier feature version.
+fn start_of(cursor: u64, dropped: u32) -> u64 {
+    if cursor < HASH_END >> dropped {
+        cursor << dropped
+    } else {
+        cursor
+    }
 }
 
 /// The next cursor and the members before it. Members with equal cursors share a page.
@@ -107,12 +148,7 @@ pub(crate) fn page(
     }
     let (mut rows, mut bytes, mut last) = (Vec::new(), 0, 0);
     let dropped = DROPPED_BITS * u32::from(context.has_features(RELEASE_0_3_FEATURES));
-    // A larger cursor is a whole hash, of a scan that began at an earlier feature version.
-    let start = if cursor < HASH_END >> dropped {
-        cursor << dropped
-    } else {
-        cursor
-    };
+    let start = start_of(cursor, dropped);
     for (visited, row) in (0..).zip(collection.members_within(context, start..HASH_END)) {
         let row = row?;
         let position = hash_of(&row.0) >> dropped;

@@ -104,11 +104,18 @@ fn ten_million_members_cost_few_rows_without_pages() {
 }
 
 #[test]
-fn a_scan_of_one_page_reads_no_row_of_a_name() {
+fn a_scan_of_few_pages_reads_no_row_of_a_name() {
     let mut server = Server::filled("zadd z", "# m#", 300);
     server.check_start("zscan z 0 count 300", "*2 $1 0 *600 $2 m0 $1 0 $2 m1");
     assert!(server.cost.0 < 10, "{:?}", server.cost);
     assert!(server.run("zscan z 0 count 299").contains(" *598 "));
+    let mut old = server.clone();
+    old.features = crate::COSTS_FEATURES - 1;
+    for cursor in [0_u64, 1 << 31, (1 << 32) - (1 << 26), 1 << 47, u64::MAX] {
+        let line = format!("zscan z {cursor}");
+        assert_eq!(server.run(&line), old.run(&line));
+        assert!(server.cost.0 < 10, "{:?}", server.cost);
+    }
     server.run("zremrangebyrank z 100 -1");
     server.check_start("zscan z 0", "*2 $1 0 *200 ");
     assert!(server.cost.0 < 5, "{:?}", server.cost);
