@@ -51,6 +51,7 @@ struct State {
     hold_count: u64,
     /// The bytes of commands that may still be proposed. `None`: writes are not paced.
     credit: Option<u64>,
+    evictions: credit::Evictions,
     /// In order of arrival, and at most one of each connection.
     waits: Vec<Weak<Wait>>,
 }

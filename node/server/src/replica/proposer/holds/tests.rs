@@ -95,3 +95,12 @@ fn a_write_that_has_moved_to_another_task_is_woken_there() {
     holds.grant(None);
     assert!(woken.0.load(Ordering::Relaxed));
 }
+
+#[test]
+fn each_eviction_gives_credit_once_and_not_at_each_check() {
+    let mut evictions = credit::Evictions::default();
+    let checks = [(5, 0), (7, 20), (9, 260), (9, 600), (10, 620)];
+    let taken = checks
+        .map(|(total, millis)| evictions.take(total, Monotonic::from_nanos(millis * 1_000_000)));
+    assert_eq!(taken, [5, 0, 4, 0, 1]);
+}
