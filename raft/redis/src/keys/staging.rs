@@ -28,6 +28,7 @@ use crate::{
 };
 pub(crate) use store::ResultSource;
 use store::StagedStore;
+pub use store::is_short_store;
 
 /// A step ends at this many rows or bytes, so that other writes wait only for milliseconds.
 const STEP_ROWS_MAX: usize = 10_000;

@@ -30,7 +30,7 @@ use bounds::By;
 use combine::Output;
 
 pub(super) use add::AddOptions;
-pub(crate) use combine::combined_part;
+pub(crate) use combine::{combined_part, combined_sample};
 pub(super) use layout::SortedSet;
 pub(crate) use layout::{encoding, extend, fill};
 pub(crate) use order::{convert, fetch_pages};

@@ -13,7 +13,7 @@ use kelp_raft::{COSTS_FEATURES, ReplyStatus};
 use kelp_redis::command::{Command, Staging};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::rdb::split_payload;
-use kelp_redis::{Reply, Request};
+use kelp_redis::{Reply, Request, is_short_store};
 use kelp_wire::RespLimits;
 
 use super::RedisContext;
@@ -163,10 +163,22 @@ async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
             let size = context.on_disk(move || view.redis(0)?.execute(database, &request));
             Ok(bytes_in(&size.await?.reply) > DIRECT_BYTES_MAX)
         }
-        Some(Staging::Result) | None => match context.trial(call).await {
-            Err(error) if error.is_too_large() => Ok(true),
-            trial => trial.map(|own| own.is_over_budget || own.work > DIRECT_WORK_MAX),
-        },
+        Some(Staging::Result) | None => {
+            // A trial costs as much as the command.
+            let (view, own) = (raft.state().view(), Arc::clone(call));
+            let is_short = move || {
+                let words = &own.request.commands[0];
+                view.redis(0)?
+                    .read(|store| Ok(is_short_store(store, own.database, words, DIRECT_WORK_MAX)))
+            };
+            if context.on_disk(is_short).await? {
+                return Ok(false);
+            }
+            match context.trial(call).await {
+                Err(error) if error.is_too_large() => Ok(true),
+                trial => trial.map(|own| own.is_over_budget || own.work > DIRECT_WORK_MAX),
+            }
+        }
     }
 }
 

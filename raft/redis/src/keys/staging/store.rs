@@ -7,10 +7,14 @@ use bytes::{Buf, Bytes};
 
 use super::{Marker, id_of, restart};
 use crate::collection::Collection;
+use crate::command::Command;
 use crate::layout::{element_prefix, join};
 use crate::table::Spec;
 use crate::types::{set, sorted_set};
-use crate::{Context, Error, Kind, Reply, Result};
+use crate::{Context, Environment, Error, Kind, Overlay, Reply, Result, Store};
+
+/// A sample has one of this many members. Near the limit of one entry, it is within a few percent.
+const SAMPLE_DIVISOR: u64 = 32;
 
 /// What a result is made from.
 #[derive(Clone, Copy, Debug)]
@@ -106,14 +110,57 @@ impl StagedStore<'_> {
         };
         // A collection that moves to rows takes the revision as its id.
         let revision = std::mem::replace(&mut context.environment.revision, id);
-        let added = match kind {
-            Kind::Set => part
-                .items
-                .iter()
-                .try_for_each(|(name, _)| set::add_absent(context, result, name)),
-            _ => sorted_set::extend(context, result, &part.items),
-        };
+        let added = add(context, result, &part.items);
         context.environment.revision = revision;
         added.map(|()| part.next)
+    }
+}
+
+/// Whether a sample shows that a stored union, intersection or difference needs at most `work_max`.
+/// False for other commands, and after any error.
+#[doc(hidden)]
+pub fn is_short_store(store: &dyn Store, database: u8, arguments: &[Bytes], work_max: u64) -> bool {
+    let Ok(Some(source @ (ResultSource::Sets(operation) | ResultSource::SortedSets(operation)))) =
+        Command::resolve(arguments).map(|command| command.extras.staged_result)
+    else {
+        return false;
+    };
+    // At this time no input has expired, and no collection has this revision as its id.
+    let environment = Environment {
+        work_max: work_max / SAMPLE_DIVISOR,
+        ..Environment::new(u64::MAX, 0)
+    };
+    let (mut overlay, kind) = (Overlay::default(), source.kind());
+    let context = &mut Context::new(store, &mut overlay, environment, database);
+    sorted_set::combined_sample(context, arguments, operation, kind, SAMPLE_DIVISOR)
+        .and_then(|items| add(context, &mut Collection::new(&arguments[1], kind), &items))
+        .is_ok()
+}
+
+fn add(context: &mut Context<'_>, result: &mut Collection, items: &[(Bytes, f64)]) -> Result<()> {
+    match result.kind {
+        Kind::Set => items
+            .iter()
+            .try_for_each(|(name, _)| set::add_absent(context, result, name)),
+        _ => sorted_set::extend(context, result, items),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Server, split};
+
+    #[test]
+    fn a_sample_gives_the_work_within_a_factor_of_two() {
+        let mut server = Server::filled("zadd z", "# m#", 6_000);
+        let line = "zunionstore result 2 z z";
+        let work = server.outcome(line).work;
+        let is_short = |line, work_max| is_short_store(&server.store, 0, &split(line), work_max);
+        assert!(is_short(line, 2 * work) && !is_short(line, work / 2));
+        assert!(is_short("zdiffstore result 2 z z", work));
+        for other in ["zunionstore result 3 z z", "zrangestore result z 0 1"] {
+            assert!(!is_short(other, 2 * work), "{other}");
+        }
     }
 }

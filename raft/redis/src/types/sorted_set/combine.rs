@@ -1,6 +1,6 @@
 //! Union, intersection and difference. An input may be a plain set, whose members have the score 1.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -26,10 +26,7 @@ pub(crate) fn combined_part(
     kind: Kind,
     from: u64,
 ) -> Result<Part> {
-    let mut query = match kind {
-        Kind::Set => Query::open(context, &arguments[2..])?.ordered_for(operation),
-        _ => Query::parse(context, arguments, operation, Output::Store(""))?,
-    };
+    let mut query = Query::of_store(context, arguments, operation, kind)?;
     let sets = query.inputs.iter().map(|(input, _)| input.collection());
     if kind == Kind::Set && sets.clone().flatten().any(|set| set.kind != kind) {
         return Err(Error::wrong_type());
@@ -56,6 +53,21 @@ pub(crate) fn combined_part(
         items: query.run(context, operation)?,
         next,
     })
+}
+
+/// Like `combined_part`, for the first of `part_count` equal ranges of hashes. Only that share of the
+/// work of opening the inputs counts towards the budget.
+pub(crate) fn combined_sample(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    operation: Operation,
+    kind: Kind,
+    part_count: u64,
+) -> Result<Vec<Item>> {
+    let mut query = Query::of_store(context, arguments, operation, kind)?;
+    context.environment.work_max += context.work() - context.work() / part_count;
+    query.hashes = Some(0..HASH_END / part_count);
+    query.run(context, operation)
 }
 
 pub(super) fn command(
@@ -91,6 +103,18 @@ struct Query {
 }
 
 impl Query {
+    fn of_store(
+        context: &mut Context<'_>,
+        arguments: &[Bytes],
+        operation: Operation,
+        kind: Kind,
+    ) -> Result<Self> {
+        match kind {
+            Kind::Set => Ok(Self::open(context, &arguments[2..])?.ordered_for(operation)),
+            _ => Self::parse(context, arguments, operation, Output::Store("")),
+        }
+    }
+
     fn parse(
         context: &mut Context<'_>,
         arguments: &[Bytes],
@@ -176,7 +200,7 @@ impl Query {
     }
 
     fn union(&self, context: &Context<'_>) -> Result<Vec<Item>> {
-        let mut totals = BTreeMap::new();
+        let mut totals = HashMap::new();
         for (input, weight) in &self.inputs {
             // An input that is far over the budget fails before it is read.
             if self.hashes.is_none()
@@ -194,7 +218,10 @@ impl Query {
                     .or_insert(score);
             }
         }
-        Ok(totals.into_iter().collect())
+        // The names are distinct, so the result does not depend on the seed of the map.
+        let mut items: Vec<_> = totals.into_iter().collect();
+        items.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        Ok(items)
     }
 
     /// The members of the first input that are in all others, or for a difference in none.
