@@ -29,6 +29,54 @@ pub(crate) fn with_children(id: u32) -> Result<Duration> {
     Ok(time)
 }
 
+/// What the threads of a process have used.
+#[derive(Default)]
+pub(crate) struct Usage {
+    pub(crate) time: Duration,
+    /// The voluntary context switches.
+    pub(crate) wake_up_count: u64,
+}
+
+/// What each process uses during `work`, to the nanosecond. None of its threads may end meanwhile.
+pub(crate) fn during<T>(ids: &[u32], work: impl FnOnce() -> T) -> Result<(T, Vec<Usage>)> {
+    let read = || {
+        ids.iter()
+            .copied()
+            .map(Usage::of)
+            .collect::<Result<Vec<_>>>()
+    };
+    let (before, result, mut used) = (read()?, work(), read()?);
+    for (used, before) in used.iter_mut().zip(before) {
+        used.time = used
+            .time
+            .checked_sub(before.time)
+            .context("a thread has ended")?;
+        used.wake_up_count = used.wake_up_count.saturating_sub(before.wake_up_count);
+    }
+    Ok((result, used))
+}
+
+impl Usage {
+    fn of(id: u32) -> Result<Self> {
+        let mut usage = Self::default();
+        for thread in std::fs::read_dir(format!("/proc/{id}/task"))? {
+            let folder = thread?.path();
+            let number_after = |page: &str, label: &str| -> Result<u64> {
+                let text = std::fs::read_to_string(folder.join(page))?;
+                let word = text
+                    .split_once(label)
+                    .and_then(|(_, rest)| rest.split_whitespace().next());
+                Ok(word
+                    .with_context(|| format!("{page} of process {id}"))?
+                    .parse()?)
+            };
+            usage.time += Duration::from_nanos(number_after("schedstat", "")?);
+            usage.wake_up_count += number_after("status", "\nvoluntary_ctxt_switches:")?;
+        }
+        Ok(usage)
+    }
+}
+
 /// A line of `proc_pid_stat(5)`.
 #[derive(Debug, PartialEq, Eq)]
 struct Stat {

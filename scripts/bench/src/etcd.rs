@@ -2,8 +2,8 @@
 //!
 //! Both run three local nodes, with fresh data each round, in the order etcd, Kelp, Kelp, etcd, so
 //! that drift in machine speed cancels out. The load is closed-loop and spread over all nodes:
-//! `load` drives etcd over gRPC, `kelp bench` drives Kelp. Each generator is one thread on the same
-//! machine, and its CPU time is printed too.
+//! `load` drives etcd over gRPC, and Kelp's Redis port; `kelp bench` drives its client port. Each
+//! generator is one thread on the same machine, and its CPU time is printed too.
 
 mod kelp;
 mod load;
@@ -41,6 +41,13 @@ pub(crate) struct Options {
     /// Connections, spread over the nodes in turn.
     #[arg(long, default_value_t = 8)]
     connections: usize,
+    /// Write with so many connections and no pipeline, through Kelp's Redis port; one comparison
+    /// for each number. A lone client uses each node for a third of the time.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["outstanding", "mix", "connections"])]
+    redis_clients: Vec<usize>,
+    /// Send no requests after the warm-up, and print what each idle node uses.
+    #[arg(long, conflicts_with_all = ["outstanding", "mix", "redis_clients"])]
+    idle: bool,
     /// Bytes of each value.
     #[arg(long, default_value_t = 100)]
     value_bytes: usize,
@@ -60,44 +67,85 @@ trait Cluster {
     fn load(&self, load: &Load, fill: bool) -> Result<Outcome>;
 }
 
-pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
-    for &mix in &options.mix {
-        for &outstanding in &options.outstanding {
-            let load = Load {
-                mix,
-                outstanding,
-                connections: options.connections,
-                value_bytes: options.value_bytes,
-                keys: options.keys,
-                duration: Duration::from_secs(options.seconds),
-            };
-            let mut rounds = Vec::new();
-            for system in [System::Etcd, System::Kelp, System::Kelp, System::Etcd] {
-                rounds.push(measure(system, program, options, load)?);
-                std::fs::remove_dir_all(&options.directory)?;
-            }
-            report::print(&load, &rounds);
+impl Options {
+    fn loads(&self) -> Vec<Load> {
+        let load = |mix, outstanding| Load {
+            mix,
+            uses_redis_port: false,
+            outstanding,
+            connections: self.connections,
+            value_bytes: self.value_bytes,
+            keys: self.keys,
+            duration: Duration::from_secs(self.seconds),
+        };
+        if self.redis_clients.is_empty() {
+            let of_mix = |&mix| self.outstanding.iter().map(move |&count| load(mix, count));
+            return self.mix.iter().flat_map(of_mix).collect();
         }
+        let of_clients = |&connections| Load {
+            uses_redis_port: true,
+            connections,
+            ..load(Mix::Writes, connections)
+        };
+        self.redis_clients.iter().map(of_clients).collect()
     }
-    Ok(())
 }
 
-/// One round on a new cluster.
-fn measure(system: System, program: &Path, options: &Options, load: Load) -> Result<Round> {
+pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
+    let (loads, systems) = (
+        options.loads(),
+        [System::Etcd, System::Kelp, System::Kelp, System::Etcd],
+    );
+    if options.idle {
+        for system in systems {
+            let cluster = start(system, program, options, loads[0])?;
+            report::print_idle(
+                system,
+                &measure_idle(&*cluster, loads[0].duration)?,
+                loads[0].duration,
+            );
+        }
+    } else {
+        for load in loads {
+            let round = |system| measure(system, &*start(system, program, options, load)?, &load);
+            report::print(
+                &load,
+                &systems.into_iter().map(round).collect::<Result<Vec<_>>>()?,
+            );
+        }
+    }
+    Ok(std::fs::remove_dir_all(&options.directory)?)
+}
+
+/// A new cluster after its warm-up.
+fn start(
+    system: System,
+    program: &Path,
+    options: &Options,
+    load: Load,
+) -> Result<Box<dyn Cluster>> {
     let directory = cluster::empty_directory(&options.directory)?;
     let cluster: Box<dyn Cluster> = match system {
         System::Etcd => Box::new(nodes::Etcd::start(&directory)?),
         System::Kelp => Box::new(kelp::Kelp::start(program, &directory)?),
     };
-    let nodes = cluster.process_ids()?;
-    let cpu_time = || -> Result<Duration> { nodes.iter().copied().map(cpu::of_process).sum() };
     let duration = Duration::from_secs(options.warm_up);
     cluster.load(&Load { duration, ..load }, load.mix.needs_keys())?;
-    let cpu_before = cpu_time()?;
-    let outcome = cluster.load(&load, false)?;
+    Ok(cluster)
+}
+
+fn measure(system: System, cluster: &dyn Cluster, load: &Load) -> Result<Round> {
+    let (outcome, nodes) = cpu::during(&cluster.process_ids()?, || cluster.load(load, false))?;
     Ok(Round {
         system,
-        outcome,
-        nodes_cpu: cpu_time()?.saturating_sub(cpu_before),
+        outcome: outcome?,
+        nodes_cpu: nodes.iter().map(|node| node.time).sum(),
+        wake_up_count: nodes.iter().map(|node| node.wake_up_count).sum(),
     })
+}
+
+fn measure_idle(cluster: &dyn Cluster, duration: Duration) -> Result<Vec<cpu::Usage>> {
+    // The background work of the warm-up ends meanwhile.
+    std::thread::sleep(duration);
+    Ok(cpu::during(&cluster.process_ids()?, || std::thread::sleep(duration))?.1)
 }

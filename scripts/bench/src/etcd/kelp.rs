@@ -1,4 +1,4 @@
-//! Three Kelp nodes on this machine, started by `kelp dev` and loaded by `kelp bench`.
+//! Three Kelp nodes on this machine, started by `kelp dev`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use kelp_test_kit::{DevCluster, output};
 use serde::Deserialize;
 
 use super::Cluster;
-use super::load::{Load, Outcome};
+use super::load::{self, Load, Outcome};
 
 /// The running nodes.
 pub(crate) struct Kelp(DevCluster);
@@ -26,8 +26,11 @@ impl Cluster for Kelp {
         ids.collect::<Option<_>>().context("a node is down")
     }
 
-    /// Runs `kelp bench` with the same load.
     fn load(&self, load: &Load, fill: bool) -> Result<Outcome> {
+        if load.uses_redis_port {
+            let ports: Option<Vec<_>> = self.0.nodes()?.into_iter().map(|node| node.resp).collect();
+            return load::run_on_redis_ports(&ports.context("a node has no Redis port")?, load);
+        }
         let pipeline = load.outstanding / load.connections;
         let options = [
             ("--clients", load.connections.to_string()),

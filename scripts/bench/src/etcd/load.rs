@@ -1,4 +1,4 @@
-//! Closed-loop load on an etcd cluster: each slot keeps one request in flight.
+//! Closed-loop load on etcd or on Redis ports: each slot keeps one request in flight.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -8,18 +8,21 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use hdrhistogram::Histogram;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::{JoinSet, LocalSet};
 
 use super::messages;
 use super::mix::Mix;
 use super::rpc::{self, Method, Stream};
-use crate::cpu;
+use crate::{cpu, resp};
 
 /// Parameters of a run.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) mix: Mix,
+    /// For Kelp. Such a load has only writes, one at a time on each connection.
+    pub(crate) uses_redis_port: bool,
     pub(crate) connections: usize,
     pub(crate) outstanding: usize,
     pub(crate) value_bytes: usize,
@@ -53,7 +56,7 @@ impl Outcome {
 
 /// State shared by all slots.
 struct Shared {
-    deadline: Instant,
+    deadline: Cell<Instant>,
     mix: Mix,
     keys: u64,
     /// The next key to write when each is written once; `None` when they are chosen at random.
@@ -67,6 +70,11 @@ struct Shared {
 }
 
 impl Shared {
+    fn record(&self, start: Instant) -> Result<()> {
+        let nanoseconds = u64::try_from(start.elapsed().as_nanos())?;
+        Ok(self.latencies.borrow_mut().record(nanoseconds)?)
+    }
+
     fn random(&self) -> u64 {
         self.random.set(next_random(self.random.get()));
         self.random.get()
@@ -137,15 +145,24 @@ pub(crate) fn fill(endpoints: &[String], load: &Load) -> Result<Outcome> {
         duration: FILL_MAX,
         ..*load
     };
-    run_from(endpoints, &fill, Some(0))
+    run_from(endpoints, &fill, Some(0), &drive)
 }
 
 /// Runs the load on this thread; the first request that fails ends it with an error.
 pub(crate) fn run(endpoints: &[String], load: &Load) -> Result<Outcome> {
-    run_from(endpoints, load, None)
+    run_from(endpoints, load, None, &drive)
 }
 
-fn run_from(endpoints: &[String], load: &Load, filled: Option<u64>) -> Result<Outcome> {
+pub(crate) fn run_on_redis_ports(endpoints: &[String], load: &Load) -> Result<Outcome> {
+    run_from(endpoints, load, None, &drive_redis_ports)
+}
+
+fn run_from(
+    endpoints: &[String],
+    load: &Load,
+    filled: Option<u64>,
+    drive: &impl AsyncFn(&[String], &Load, Rc<Shared>) -> Result<()>,
+) -> Result<Outcome> {
     ensure!(
         load.connections > 0 && load.keys > 0,
         "a load needs connections and keys"
@@ -164,7 +181,7 @@ fn run_from(endpoints: &[String], load: &Load, filled: Option<u64>) -> Result<Ou
     let cpu_before = cpu::of_process(std::process::id())?;
     let start = Instant::now();
     let shared = Rc::new(Shared {
-        deadline: start + load.duration,
+        deadline: Cell::new(start),
         mix: load.mix,
         keys: load.keys,
         filled: Cell::new(filled),
@@ -174,7 +191,14 @@ fn run_from(endpoints: &[String], load: &Load, filled: Option<u64>) -> Result<Ou
         random: Cell::new(SEED),
         latencies: RefCell::new(Histogram::new(3)?),
     });
-    LocalSet::new().block_on(&runtime, drive(endpoints, load, Rc::clone(&shared)))?;
+    // Otherwise the result of a lone client would depend on which node leads.
+    let is_lone = load.uses_redis_port && load.connections == 1;
+    let turns = endpoints.chunks(if is_lone { 1 } else { endpoints.len() });
+    let turn_time = load.duration / u32::try_from(turns.len())?;
+    for endpoints in turns {
+        shared.deadline.update(|last| last + turn_time);
+        LocalSet::new().block_on(&runtime, drive(endpoints, load, Rc::clone(&shared)))?;
+    }
     let elapsed = start.elapsed();
     let latencies = shared.latencies.borrow();
     Ok(Outcome {
@@ -224,6 +248,33 @@ async fn drive(endpoints: &[String], load: &Load, shared: Rc<Shared>) -> Result<
     }
 }
 
+async fn drive_redis_ports(endpoints: &[String], load: &Load, shared: Rc<Shared>) -> Result<()> {
+    let mut slots = JoinSet::new();
+    for endpoint in endpoints.iter().cycle().take(load.connections) {
+        let stream = TcpStream::connect(endpoint).await?;
+        stream.set_nodelay(true)?;
+        slots.spawn_local(redis_slot(BufReader::new(stream), Rc::clone(&shared)));
+    }
+    slots.join_all().await.into_iter().collect()
+}
+
+async fn redis_slot(mut stream: BufReader<TcpStream>, shared: Rc<Shared>) -> Result<()> {
+    let (mut request, mut reply) = (Vec::new(), String::new());
+    while let start = Instant::now()
+        && start < shared.deadline.get()
+        && let Some(key) = shared.next_key()
+    {
+        request.clear();
+        reply.clear();
+        resp::encode(&[b"SET", key.as_bytes(), shared.value()], &mut request);
+        stream.write_all(&request).await?;
+        stream.read_line(&mut reply).await?;
+        ensure!(reply == "+OK\r\n", "the server answers {reply:?}");
+        shared.record(start)?;
+    }
+    Ok(())
+}
+
 /// Overhead in bytes that h2 allows for small frames before it closes the connection. An etcd watch
 /// sends many, which exhausts the default while this thread is busy.
 const SMALL_FRAMES_BUDGET: usize = 64 << 20;
@@ -243,15 +294,14 @@ async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>> {
 async fn slot(connection: SendRequest<Bytes>, endpoint: String, shared: Rc<Shared>) -> Result<()> {
     loop {
         let start = Instant::now();
-        if start >= shared.deadline {
+        if start >= shared.deadline.get() {
             return Ok(());
         }
         let Some((method, message)) = shared.next() else {
             return Ok(());
         };
         rpc::call(connection.clone(), &endpoint, method, message).await?;
-        let nanoseconds = u64::try_from(start.elapsed().as_nanos())?;
-        shared.latencies.borrow_mut().record(nanoseconds)?;
+        shared.record(start)?;
     }
 }
 

@@ -63,6 +63,7 @@ impl Etcd {
         let start = Instant::now();
         let probe = Load {
             mix: Mix::Writes,
+            uses_redis_port: false,
             connections: self.endpoints.len(),
             outstanding: self.endpoints.len(),
             value_bytes: 1,

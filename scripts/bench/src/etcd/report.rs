@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::load::{Load, Outcome};
+use crate::cpu::Usage;
 use crate::table::Table;
 
 /// The system under test.
@@ -12,12 +13,22 @@ pub(crate) enum System {
     Kelp,
 }
 
+impl System {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Etcd => "etcd",
+            Self::Kelp => "kelp",
+        }
+    }
+}
+
 /// One measurement.
 pub(crate) struct Round {
     pub(crate) system: System,
     pub(crate) outcome: Outcome,
     /// CPU time of the three nodes together.
     pub(crate) nodes_cpu: Duration,
+    pub(crate) wake_up_count: u64,
 }
 
 /// Prints every round, the mean of each system and a line `ratio N`.
@@ -40,6 +51,7 @@ pub(crate) fn print(load: &Load, rounds: &[Round]) {
         "load cpu s",
         "cpu us/request",
         "watched/s",
+        "wake-ups/request",
     ]);
     for round in rounds {
         table.add(row(round));
@@ -51,20 +63,28 @@ pub(crate) fn print(load: &Load, rounds: &[Round]) {
     println!("ratio {:.2}", kelp / etcd);
 }
 
+pub(crate) fn print_idle(system: System, nodes: &[Usage], duration: Duration) {
+    for node in nodes {
+        println!(
+            "idle node of {}: {:.2} % of a core, {} wake-ups/s",
+            system.name(),
+            100.0 * node.time.div_duration_f64(duration),
+            node.wake_up_count / duration.as_secs().max(1),
+        );
+    }
+}
+
 #[expect(
     clippy::cast_precision_loss,
     reason = "a figure for people needs no more than 53 bits"
 )]
-fn row(round: &Round) -> [String; 9] {
+fn row(round: &Round) -> [String; 10] {
     let (outcome, nodes_cpu) = (&round.outcome, round.nodes_cpu);
-    let name = match round.system {
-        System::Etcd => "etcd",
-        System::Kelp => "kelp",
-    };
+
     let cpu = (nodes_cpu + outcome.cpu).as_secs_f64() * 1e6 / outcome.operations.max(1) as f64;
     let watched = outcome.watched as f64 / outcome.elapsed.as_secs_f64();
     [
-        name.to_owned(),
+        round.system.name().to_owned(),
         format!("{:.0}", outcome.operations_per_second()),
         format!("{:.0}", outcome.p50),
         format!("{:.0}", outcome.p99),
@@ -73,6 +93,10 @@ fn row(round: &Round) -> [String; 9] {
         format!("{:.2}", outcome.cpu.as_secs_f64()),
         format!("{cpu:.1}"),
         format!("{watched:.0}"),
+        format!(
+            "{:.2}",
+            round.wake_up_count as f64 / outcome.operations.max(1) as f64
+        ),
     ]
 }
 
