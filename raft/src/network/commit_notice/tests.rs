@@ -42,7 +42,7 @@ async fn sent(requests: &[[u64; 4]]) -> Vec<[u64; 4]> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_notice_of_a_lone_client_is_held() {
+async fn no_notice_of_a_few_writes_in_a_row_is_held() {
     let requests = [[0, 1, 1, 1], [0, 2, 0, 2], [0, 2, 1, 2], [0, 3, 0, 3]];
     assert_eq!(sent(&requests).await, requests);
 }
@@ -67,4 +67,30 @@ async fn clients_that_all_wait_for_the_notice_are_rarely_delayed() {
     let sent = sent(&requests).await;
     assert_eq!(sent.len(), requests.len());
     assert_eq!(sent.iter().filter(|[at, ..]| at % 10 != 0).count(), 13);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_client_saves_its_notices_only_while_it_writes_without_a_pause() {
+    for (pause, notice_count) in [(0, 8), (2, 100)] {
+        let write = |at: u64| [[pause * at, at, 1, at], [pause * at, at + 1, 0, at + 1]];
+        let requests: Vec<_> = (1..=100).flat_map(write).collect();
+        let sent = sent(&requests).await;
+        assert_eq!(sent.len(), 100 + notice_count);
+        assert!(sent.iter().all(|request| requests.contains(request)));
+        assert_eq!(sent.last(), requests.last());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_client_that_waits_for_each_notice_is_rarely_delayed() {
+    let (leader, mut input) = tokio::sync::mpsc::channel(2);
+    let mut merged = MergedNotices::new(stream::poll_fn(move |task| input.poll_recv(task)));
+    let start = Instant::now();
+    for last in 1..=2_000 {
+        for next in [request(last, 1, last), request(last + 1, 0, last + 1)] {
+            leader.send(next).await.unwrap();
+            merged.next().await.unwrap();
+        }
+    }
+    assert_eq!(start.elapsed(), 19 * HOLD_MAX);
 }
