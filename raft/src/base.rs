@@ -5,5 +5,6 @@ pub(crate) mod error;
 pub(crate) mod lock;
 pub(crate) mod payload;
 pub(crate) mod task;
+pub(crate) mod ticks;
 pub(crate) mod timing;
 pub(crate) mod type_config;

@@ -63,6 +63,8 @@ pub use applier::write_volume::WriteVolume;
 pub use base::error::{ProposeError, RaftError, ReadError, StartError};
 #[doc(hidden)]
 pub use base::task::copy_step;
+#[doc(hidden)]
+pub use base::ticks::Ticks;
 pub use base::timing::Timing;
 pub use kelp_state::{
     ACCESS_FEATURES, AppendError, AppliedEntry, AppliedRecord, AppliedSubBatch, ApplyError, Batch,

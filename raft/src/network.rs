@@ -8,6 +8,7 @@
 mod commit_notice;
 pub(crate) mod election_hold;
 pub(crate) mod failover;
+pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;
 mod pipeline;
 pub(crate) mod server;

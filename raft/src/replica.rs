@@ -44,6 +44,7 @@ use tokio::time::Instant;
 
 use crate::applier::{Applier, Progress, Published, Unflushed};
 use crate::base::error::{RaftError, ReadError};
+use crate::base::ticks::Ticks;
 use crate::base::type_config::{MemberNode, raft_node};
 use crate::log::sync_mode::LogSync;
 use crate::network::leader_contact::LeaderContact;
@@ -222,6 +223,12 @@ impl Raft {
     /// stamps would be too old. Returns immediately on other nodes.
     pub async fn clock_known(&self) {
         self.inner.time.known().await;
+    }
+
+    /// The deadlines for the periodic tasks of this node.
+    #[doc(hidden)]
+    pub fn ticks(&self) -> Ticks {
+        self.inner.links.ticks
     }
 
     /// The clock offset updates that this node should propose; usually none.

@@ -7,6 +7,11 @@ use kelp_state::LogIndex;
 use super::Raft;
 
 impl Raft {
+    /// The last applied entry, as in the status.
+    pub fn last_applied(&self) -> Option<LogIndex> {
+        self.inner.progress.borrow().applied
+    }
+
     /// The commit index in the last message of a leader. Unlike the one in the status, it can be
     /// beyond the end of this replica's log.
     pub fn leader_committed(&self) -> Option<LogIndex> {
@@ -16,7 +21,7 @@ impl Raft {
     /// Whether a snapshot has begun to arrive, and covers entries that are not applied yet.
     pub fn awaits_snapshot(&self) -> bool {
         let end = &self.inner.shipping.counters.incoming_end;
-        let applied = self.inner.progress.borrow().applied;
+        let applied = self.last_applied();
         applied.map_or(0, |applied| applied.next().get()) < end.load(Ordering::Relaxed)
     }
 

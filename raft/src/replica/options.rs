@@ -109,6 +109,8 @@ pub(crate) fn raft_config(
         heartbeat_interval: milliseconds(timing.heartbeat)?,
         election_timeout_min: milliseconds(timing.election_min)?,
         election_timeout_max: election_max,
+        // `network::heartbeat` starts them.
+        enable_heartbeat: false,
         // Heartbeats are never suppressed by replication: their replies carry the peers' clocks.
         heartbeat_min_interval: Some(0),
         // A node that cannot win must not raise the term of those who follow a healthy leader.

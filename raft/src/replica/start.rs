@@ -20,6 +20,7 @@ use super::{Inner, Raft, shard};
 use crate::applier::Unflushed;
 use crate::base::error::StartError;
 use crate::base::task;
+use crate::base::ticks::Ticks;
 use crate::base::type_config::{TypeConfig, raft_node};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
@@ -27,6 +28,7 @@ use crate::log::store::LogStore;
 use crate::network::Network;
 use crate::network::election_hold::ElectionHold;
 use crate::network::failover::Failover;
+use crate::network::heartbeat;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
 use crate::reads::clocks::{self, ReplicatedClock};
@@ -185,6 +187,13 @@ impl Raft {
             task::spawn(self.clone().campaign());
         }
         task::spawn(Arc::clone(&self.inner.server.failover).run(self.status_watch()));
+        let (raft, interval) = (self.inner.raft.clone(), self.inner.links.timing.heartbeat);
+        task::spawn(heartbeat::run(
+            raft,
+            self.ticks(),
+            interval,
+            self.status_watch(),
+        ));
         task::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
         task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
@@ -215,6 +224,7 @@ fn links(options: &RaftOptions, parts: &RaftParts, members: &Arc<MemberClocks>) 
         timing: options.timing,
         bus: Arc::clone(&parts.bus),
         clocks: Arc::clone(members),
+        ticks: Ticks::of(&*parts.seams.clock),
     })
 }
 

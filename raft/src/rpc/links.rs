@@ -10,6 +10,7 @@ use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 
 use crate::base::codec::Codec;
+use crate::base::ticks::Ticks;
 use crate::base::timing::Timing;
 use crate::base::type_config::{TypeConfig, raft_node};
 use crate::rpc::bus::{BusError, PeerBus, PeerClass, SendPermit};
@@ -25,6 +26,7 @@ pub(crate) struct Links {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
     pub(crate) timing: Timing,
+    pub(crate) ticks: Ticks,
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) clocks: Arc<MemberClocks>,
 }

@@ -1,7 +1,10 @@
 //! What Linux reports about a process in `/proc`; see proc(5).
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -126,7 +129,19 @@ impl Stat {
 
 /// The memory of this process that is not paged out.
 pub fn resident_bytes() -> Option<u64> {
-    bytes_in("/proc/self/status", "VmRSS:")
+    // A node asks ten times per second, and to open the page takes longer than to read it.
+    static PAGE: OnceLock<File> = OnceLock::new();
+    if PAGE.get().is_none() {
+        drop(PAGE.set(files::open(Path::new("/proc/self/statm")).ok()?));
+    }
+    // Enough for the first two numbers.
+    let mut text = [0; 64];
+    let length = PAGE.get()?.read_at(&mut text, 0).ok()?;
+    let pages = str::from_utf8(&text[..length]).ok()?.split(' ').nth(1)?;
+    pages
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(kelp_mapped::system::page_bytes()?)
 }
 
 /// The maximum of [`resident_bytes`] so far.

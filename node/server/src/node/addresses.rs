@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kelp_raft::{Member, NodeId, Raft};
 use kelp_wire::Status;
-use tokio::time::MissedTickBehavior;
 
 use super::NodeOptions;
 use super::startup::StartedParts;
@@ -30,9 +29,7 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
     let (mut changes, mut shards) = (raft.status_watch(), raft.shard_watch());
     let mut last_set: SmallMap<NodeId, String> = SmallMap::new();
-    let mut redial_tick = tokio::time::interval(REDIAL_INTERVAL);
-    redial_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    redial_tick.reset();
+    let mut redial_tick = raft.ticks().interval(REDIAL_INTERVAL);
     loop {
         let (members, nodes) = (raft.status().members, all_nodes(&raft));
         let foreign = nodes.keys().filter(|node| !members.contains_key(node));

@@ -7,11 +7,11 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use kelp_raft::{Raft, Role};
+use kelp_raft::{Raft, Role, Ticks};
 use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// The node exits after a sync this long. Cloud disks can stall for seconds; other databases use a
 /// similar limit.
@@ -23,7 +23,7 @@ const TRANSFER_INTERVAL: Duration = Duration::from_secs(10);
 /// The further time for a sync with a large entry: 33 MiB on a disk that writes 10 MB per second.
 const LARGE_ENTRY_TIME: Duration = Duration::from_millis(3_500);
 
-const CHECKS_PER_ELECTION: u32 = 4;
+const CHECKS_PER_ELECTION: u32 = 5;
 
 /// Watches log syncs until one hangs, then sends the exit reason to `ended`.
 pub(super) async fn watch(
@@ -35,6 +35,7 @@ pub(super) async fn watch(
     let disk = Disk {
         database,
         election_max,
+        ticks: raft.ticks(),
     };
     // A leadership transfer may take long, as the Raft core waits for the same disk.
     let reason = tokio::select! {
@@ -48,12 +49,15 @@ pub(super) async fn watch(
 struct Disk {
     database: Database,
     election_max: Duration,
+    ticks: Ticks,
 }
 
 impl Disk {
     /// Sleeps one interval. Returns the log's current disk wait if it is too long for a leader.
     async fn check(&self) -> Option<Duration> {
-        sleep(self.election_max / CHECKS_PER_ELECTION).await;
+        self.ticks
+            .next(self.election_max / CHECKS_PER_ELECTION)
+            .await;
         let running = self.database.disk_wait()?;
         (running > self.election_max && !mutant!("trust_hung_disk")).then_some(running)
     }

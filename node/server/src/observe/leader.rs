@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_raft::{FormerLeader, NodeId, Raft, RaftStatus, Term, Timing};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Poll interval. A silent leader causes no status change.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,7 +111,7 @@ pub(crate) async fn log_leaders(raft: Raft, timing: Timing) {
         }
         tokio::select! {
             changed = status_watch.changed() => if changed.is_err() { return },
-            () = sleep(POLL_INTERVAL) => {}
+            () = raft.ticks().next(POLL_INTERVAL) => {}
         }
     }
 }

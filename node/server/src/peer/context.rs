@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kelp_client::Transport;
-use kelp_raft::{Boot, DatabaseId, NodeId};
+use kelp_raft::{Boot, DatabaseId, NodeId, Ticks};
 use kelp_seams::Rng;
 use tokio::sync::watch;
 
@@ -19,6 +19,8 @@ pub(super) struct LinkContext {
     /// Whether a peer rejected this node because its data directory changed.
     pub(super) disowned: watch::Sender<bool>,
     pub(super) limits: PeerLimits,
+    /// All links send their pings together.
+    pub(super) ticks: Ticks,
     pub(super) transport: Arc<dyn Transport>,
     pub(super) tls: PeerTls,
     pub(super) rng: Arc<dyn Rng>,

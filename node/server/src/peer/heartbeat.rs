@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_client::Transport;
+use kelp_raft::Ticks;
 use kelp_seams::Clock;
 use kelp_wire::{Datagram, DatagramOpcode, Telemetry};
 
@@ -60,6 +61,7 @@ pub(crate) struct HeartbeatParts {
     pub(crate) address: SocketAddr,
     pub(crate) telemetry: TelemetryMode,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) ticks: Ticks,
     pub(crate) host: Arc<dyn HeartbeatHost>,
 }
 
@@ -68,6 +70,7 @@ pub struct Heartbeats {
     address: SocketAddr,
     transport: Arc<dyn Transport>,
     clock: Arc<dyn Clock>,
+    ticks: Ticks,
     host: Arc<dyn HeartbeatHost>,
     exchange: Mutex<Exchange>,
     gauges: Gauges,
@@ -81,6 +84,7 @@ impl Heartbeats {
             address: parts.address,
             transport,
             clock: parts.clock,
+            ticks: parts.ticks,
             host: parts.host,
             exchange: Mutex::new(Exchange::new(parts.identity)),
             gauges: Gauges::new(parts.telemetry, parts.address.ip()),

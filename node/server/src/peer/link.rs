@@ -435,6 +435,9 @@ impl<'a> Driver<'a> {
         if self.silence_timeout.tick() {
             return Err(io::Error::other("peer was silent for too long"));
         }
+        let context = &self.link.context;
+        self.ticks
+            .reset_at(context.ticks.deadline(context.limits.ping_interval));
         if self.ping.is_none() {
             self.pings += 1;
             self.ping = Some((self.pings, Instant::now()));

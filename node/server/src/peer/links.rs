@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use kelp_client::Transport;
-use kelp_raft::{BusError, NodeId, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{BusError, NodeId, PeerBus, PeerClass, SendPermit, Ticks};
 use kelp_seams::{Clock, Rng};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -65,6 +65,7 @@ impl PeerLinks {
     ) -> Self {
         debug_assert_eq!(options.node, tls.node());
         let context = LinkContext {
+            ticks: Ticks::of(&*clock),
             boot: options.boot,
             directory: options.directory,
             directories,

@@ -305,9 +305,9 @@ impl Acceptor {
         pipe.push(FrameKind::Welcome, 0, &welcome.freeze());
         pipe.lift_limit();
         let handler = Arc::clone(&self.handler);
-        let limits = self.links.limits();
+        let links = self.links.context();
         let record = Arc::clone(record);
-        let session = Session::new(pipe, hello.node, hello.class, handler, record, limits);
+        let session = Session::new(pipe, hello.node, hello.class, handler, record, links);
         let end = tokio::select! {
             end = session.run() => end,
             _ = stopped => Ok(()),

@@ -81,7 +81,7 @@ impl Replica {
 pub(crate) async fn follow(replica: Arc<Replica>) {
     let mut logged = None;
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        replica.raft.ticks().next(INTERVAL).await;
         let behind = replica.behind();
         if behind == logged || behind == Some(Behind::Joining) {
             continue;

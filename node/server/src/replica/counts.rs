@@ -22,7 +22,7 @@ const UNPACED_TIME_MAX: Duration = Duration::from_secs(2);
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
     let mut unasked_at = replica.clock.monotonic() + UNASKED_PERIOD;
     loop {
-        tokio::time::sleep(PERIOD).await;
+        replica.raft.ticks().next(PERIOD).await;
         let now = replica.clock.monotonic();
         if now >= unasked_at {
             unasked_at = now + UNASKED_PERIOD;

@@ -72,7 +72,7 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, usag
         None,
     );
     loop {
-        tokio::time::sleep(PERIOD).await;
+        replica.raft.ticks().next(PERIOD).await;
         last = evictor.check(last).await;
     }
 }

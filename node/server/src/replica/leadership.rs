@@ -105,7 +105,7 @@ impl Leadership {
         state.refresh_count += 1;
     }
 
-    /// The refresh count, for cache invalidation. It changes a few dozen times per second.
+    /// The refresh count, for cache invalidation. It changes at least ten times per second.
     pub(crate) fn refresh_count(&self) -> u64 {
         self.state().refresh_count
     }

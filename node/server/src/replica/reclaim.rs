@@ -59,7 +59,7 @@ async fn follow_replaced(replica: &Replica, executor: &dyn Executor) {
         tokio::select! {
             biased;
             Ok(()) = leader_changes.changed() => {}
-            () = tokio::time::sleep(pause) => {}
+            () = replica.raft.ticks().next(pause) => {}
         }
     }
 }

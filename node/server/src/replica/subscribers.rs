@@ -139,7 +139,7 @@ impl SubscriberParts {
     async fn supervise(&self) {
         let mut missed = SmallMap::new();
         loop {
-            let next_check = sleep(CHECK_INTERVAL);
+            let next_check = self.replica.raft.ticks().next(CHECK_INTERVAL);
             let view = self.replica.raft.state().view();
             let load = move || view.redis(0)?.read(Listed::load);
             if let Some(mut nodes) = maintenance::read(&*self.executor, load).await {

@@ -39,7 +39,8 @@ pub(in crate::replica) async fn run(raft: Raft) {
             perform(&raft, due).await;
         }
         let ended = if leads {
-            let waited = tokio::time::timeout(POLL_INTERVAL, updates.changed()).await;
+            let deadline = raft.ticks().deadline(POLL_INTERVAL);
+            let waited = tokio::time::timeout_at(deadline, updates.changed()).await;
             matches!(waited, Ok(Err(_)))
         } else {
             updates.changed().await.is_err()

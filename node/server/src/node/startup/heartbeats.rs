@@ -25,6 +25,7 @@ pub(in crate::node) fn prepare(
         sampled: Mutex::default(),
     };
     let parts = HeartbeatParts {
+        ticks: host.raft.ticks(),
         identity: Identity {
             cluster: options.cluster,
             group: started.raft.group(),

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use kelp_client::Datagrams;
 use kelp_raft::NodeId;
 use kelp_wire::{DATAGRAM_BYTES_MAX, HEARTBEAT_BYTES_MAX};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, interval, sleep, sleep_until};
 
 use super::exchange::ClockReading;
 use super::host::HostSample;
@@ -75,14 +75,12 @@ impl Heartbeats {
 
     async fn send(&self, socket: &dyn Datagrams) -> Infallible {
         let mut targets = Targets::new(self.transport.clone(), self.address);
-        let mut beats = interval(HEARTBEAT_INTERVAL);
-        // After a stall, send one heartbeat instead of a burst.
-        beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut beat_at = Instant::now();
         let mut next_check = Instant::now() + CHECK_INTERVAL;
         let mut buffer = BytesMut::with_capacity(HEARTBEAT_BYTES_MAX);
         loop {
             tokio::select! {
-                _ = beats.tick() => {}
+                () = sleep_until(beat_at) => beat_at = self.ticks.deadline(HEARTBEAT_INTERVAL),
                 () = targets.next() => continue,
             }
             let sample = self.host.inspect();

@@ -17,10 +17,10 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream};
 use kelp_raft::{HandleError, NodeId, PeerClass, PeerHandler};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::{Interval, MissedTickBehavior, interval};
+use tokio::time::Interval;
 
-use crate::peer::PeerLimits;
 use crate::peer::book::PeerRecord;
+use crate::peer::context::LinkContext;
 use crate::peer::frame::{Frame, FrameError, FrameKind, Refusal, payload_fits};
 use crate::peer::pipe::{FramePipe, invalid};
 use crate::peer::silence_timeout::SilenceTimeout;
@@ -85,10 +85,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         class: PeerClass,
         handler: Arc<dyn PeerHandler>,
         record: Arc<PeerRecord>,
-        limits: &PeerLimits,
+        links: &LinkContext,
     ) -> Self {
-        let mut ticks = interval(limits.ping_interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let limits = &links.limits;
+        let ticks = links.ticks.interval(limits.ping_interval);
         let silence_timeout =
             || SilenceTimeout::new(limits.silence * SILENCES_MAX, limits.ping_interval);
         Self {

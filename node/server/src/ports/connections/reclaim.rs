@@ -176,7 +176,7 @@ pub(crate) async fn run(port: Arc<PortContext>, resident: fn() -> Option<u64>) {
             raft.drop_unclaimed_replies();
         }
         check(budget, is_tight, now);
-        tokio::time::sleep(PERIOD).await;
+        raft.ticks().next(PERIOD).await;
     }
 }
 

@@ -89,7 +89,7 @@ impl Registry {
 pub(super) async fn report(context: Arc<RedisContext>) {
     let (raft, registry) = (&context.replica().raft, context.registry());
     loop {
-        tokio::time::sleep(PERIOD).await;
+        raft.ticks().next(PERIOD).await;
         let counts = std::mem::take(&mut *lock(&registry.samples.0));
         if counts.is_empty() && raft.redis_settings().unwrap_or_default().maxmemory == 0 {
             continue;

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use kelp_raft::{BusError, GroupId, NodeId, RELAY_FEATURES};
 use kelp_redis::Reply;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::peers::call_since;
 use super::publish::count::{decode_count, encode_count};
@@ -124,7 +124,7 @@ async fn follow_shard(context: Arc<RedisContext>, shard: GroupId) {
         } else if asked_at >= served_at + GRACE || !lock(known).contains_key(&shard) {
             lock(known).insert(shard, Health::Down);
         }
-        sleep(PERIOD).await;
+        context.replica().raft.ticks().next(PERIOD).await;
     }
 }
 

@@ -72,7 +72,7 @@ pub(super) fn check(parts: &mut Parts, command: &Command, arguments: &Arguments<
 pub(super) async fn find_idle_caches(context: Arc<RedisContext>) {
     let (replica, registry) = (context.replica(), context.registry());
     loop {
-        tokio::time::sleep(CACHES_PERIOD).await;
+        replica.raft.ticks().next(CACHES_PERIOD).await;
         let Some(check) = replica.raft.slot_guard().running_check() else {
             continue;
         };

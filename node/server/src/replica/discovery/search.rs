@@ -7,7 +7,7 @@ use std::time::Duration;
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{ClusterId, NodeId, PeerBus, PeerClass};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Addresses;
 use super::message::{self, DiscoveryReply, MemberStatus};
@@ -64,7 +64,7 @@ pub enum Refusal {
 pub(crate) async fn search(parts: SearchParts) {
     let mut warned_at = Instant::now();
     loop {
-        sleep(QUERY_INTERVAL).await;
+        parts.replica.raft.ticks().next(QUERY_INTERVAL).await;
         let reaches_leader = match parts.replica.leadership.route() {
             Some(LeaderLocation::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
             route => route.is_some(),

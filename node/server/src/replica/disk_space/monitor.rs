@@ -6,7 +6,6 @@ use std::time::Duration;
 use kelp_raft::{GroupId, NodeId, PeerBus, PeerClass, Raft, RaftStatus, Role};
 use kelp_seams::{Clock, Executor, Monotonic};
 use kelp_storage::{Database, Reserve};
-use tokio::time::sleep;
 
 use super::message::{self, Answer};
 use super::{DiskSpace, REPORT_AGE_MAX};
@@ -51,7 +50,7 @@ pub(crate) async fn watch(parts: MonitorParts) {
     }
     loop {
         monitor.step().await;
-        sleep(POLL_INTERVAL).await;
+        monitor.parts.raft.ticks().next(POLL_INTERVAL).await;
     }
 }
 

@@ -8,7 +8,6 @@ use kelp_raft::{
 };
 use kelp_seams::mutant;
 use kelp_storage::Database;
-use tokio::time::sleep;
 
 use super::{hold, message};
 use crate::base::task;
@@ -38,7 +37,7 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
         // A new cluster has no Redis collections until this is done, so a new leader asks soon.
         pause = tokio::select! {
             biased;
-            () = sleep(pause) => QUERY_INTERVAL.min(2 * pause),
+            () = replica.raft.ticks().next(pause) => QUERY_INTERVAL.min(2 * pause),
             Ok(()) = changes.changed() => QUERY_INTERVAL_FIRST,
         };
         let used = match replica.raft.state().view().features() {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use kelp_raft::{LogIndex, NodeId, PeerBus, PeerClass};
 use kelp_seams::mutant;
 use kelp_storage::{Damage, DamageKind, Database};
-use tokio::time::sleep;
 
 use super::message::{self, Subject};
 use super::verdict::{Verdict, classify};
@@ -62,7 +61,7 @@ pub(crate) async fn compare(parts: CompareParts) {
     let mut chain_agreed: Option<LogIndex> = None;
     let mut ranges_agreed = BTreeSet::new();
     loop {
-        sleep(INTERVAL).await;
+        parts.replica.raft.ticks().next(INTERVAL).await;
         let mut differing = 0;
         if let Some((index, hash)) = parts.replica.raft.chain_hash()
             && chain_agreed < Some(index)

@@ -20,7 +20,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// Runs until the node stops.
 pub(crate) async fn run(replica: Arc<Replica>) {
     loop {
-        tokio::time::sleep(PERIOD).await;
+        replica.raft.ticks().next(PERIOD).await;
         let notes = match replica.raft.clock_notes() {
             Ok(notes) => notes,
             Err(error) => {

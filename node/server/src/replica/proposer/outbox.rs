@@ -355,7 +355,6 @@ impl<W, R> Outbox<W, R> {
     }
 
     /// True if no command and no piggybacked read is waiting.
-    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         let has_readers = !(self.readers.is_empty() && self.passed_readers.is_empty());
         self.closed.is_empty() && self.open.pending.is_empty() && !has_readers

@@ -6,6 +6,7 @@
 //!
 //! Without a leader ([`Leadership::is_lost`]) unsent writes are refused before their deadlines.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// Interval for checking deadlines and leader contact.
 const TICK: Duration = Duration::from_millis(20);
 
+/// The interval while the node has a leader, and has had no write for [`QUIET_TICKS_MIN`] ticks.
+const IDLE_TICK: Duration = Duration::from_millis(100);
+const QUIET_TICKS_MIN: u32 = 10;
+
 /// Last-resort timeout before a resend. A live leader always replies, and links detect a dead one.
 const SUBMIT_DEADLINE: Duration = Duration::from_mins(1);
 
@@ -42,6 +47,8 @@ struct Sender {
     route: Option<LeaderLocation>,
     retry_at: Option<Monotonic>,
     gather: Gather,
+    /// The ticks in a row that have found nothing to wait for.
+    quiet_ticks: u32,
     /// The entry of the newest answer, now and at the last tick.
     answered: [Option<LogIndex>; 2],
     in_flight: FuturesUnordered<Submission>,
@@ -56,12 +63,13 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
         route,
         retry_at: None,
         gather: Gather::default(),
+        quiet_ticks: 0,
         answered: [None; 2],
         in_flight: FuturesUnordered::new(),
     };
     let mut leader_changes = sender.replica.leadership.changes();
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let ticks = sender.replica.raft.ticks();
+    let mut tick = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
         while sender.awaits_writes() {
             tokio::task::yield_now().await;
@@ -73,7 +81,15 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
             }
             () = sender.replica.proposer.woken() => {}
             Ok(()) = leader_changes.changed() => sender.follow_route(),
-            _ = tick.tick() => sender.tick(),
+            () = &mut tick => {
+                sender.tick();
+                let is_idle = sender.quiet_ticks >= QUIET_TICKS_MIN;
+                tick.as_mut().reset(ticks.deadline(if is_idle { IDLE_TICK } else { TICK }));
+                continue;
+            }
+        }
+        if std::mem::take(&mut sender.quiet_ticks) >= QUIET_TICKS_MIN {
+            tick.as_mut().reset(ticks.deadline(TICK));
         }
     }
 }
@@ -201,8 +217,16 @@ impl Sender {
         self.replica.proposer.count_unanswered();
         let holds = &self.replica.proposer.holds;
         holds.expire(now);
-        holds.grant(credit_of(&self.replica, self.answered[1]));
+        let credit = credit_of(&self.replica, self.answered[1]);
+        holds.grant(credit);
         self.answered[1] = self.answered[0];
+        let is_quiet =
+            self.route.is_some() && credit != Some(0) && self.replica.proposer.lock().is_empty();
+        self.quiet_ticks = if is_quiet {
+            self.quiet_ticks.saturating_add(1)
+        } else {
+            0
+        };
     }
 }
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bytes::Buf;
 use kelp_raft::{
-    CommandReply, Deadline, Operation, ReplyStatus, SWEEP_KEYS_MAX, StampMillis, StateError,
+    CommandReply, Deadline, LogIndex, Operation, ReplyStatus, SWEEP_KEYS_MAX, StampMillis,
+    StateError,
 };
 use kelp_seams::{Executor, blocking};
-use tokio::time::MissedTickBehavior;
 
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;
@@ -29,13 +29,12 @@ const FIRST: [Deadline; 2] = [Deadline::Clock(StampMillis::new(0)), Deadline::Da
 
 /// Runs until the node stops.
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
-    let mut ticks = tokio::time::interval(PERIOD);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut found = [None; 2];
     // No deadline is left before these: later writes have later deadlines.
     let mut from = FIRST;
     let mut unix_offset = 0;
     loop {
-        ticks.tick().await;
+        replica.raft.ticks().next(PERIOD).await;
         if !replica.leads() {
             from = FIRST;
             continue;
@@ -46,8 +45,8 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
             unix_offset = now.unix_offset;
             from = FIRST;
         }
-        for from in &mut from {
-            while is_due(&replica, &*executor, *from).await {
+        for (from, found) in from.iter_mut().zip(&mut found) {
+            while is_due(&replica, &*executor, *from, found).await {
                 match sweep(&replica, *from).await {
                     Some(left_from) => *from = left_from,
                     None => break,
@@ -57,20 +56,42 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
     }
 }
 
+/// The result of the last search, which holds until the next entry is applied.
+#[derive(Clone, Copy)]
+struct Found {
+    applied: Option<LogIndex>,
+    from: Deadline,
+    first: Option<Deadline>,
+}
+
 /// Whether a deadline from `from` on has passed by now.
-async fn is_due(replica: &Replica, executor: &dyn Executor, from: Deadline) -> bool {
-    let state = replica.raft.state();
-    let first = blocking(executor, move || state.view().first_deadline(from));
-    match first.await {
-        Ok(Ok(first)) => first.is_some_and(|first| replica.raft.now().has_reached(first)),
-        Ok(Err(error)) => {
-            let error: &StateError = &error;
-            tracing::error!(%error, "the deadlines of keys cannot be read");
-            false
-        }
-        // The executor ends before this task does.
-        Err(_) => false,
+async fn is_due(
+    replica: &Replica,
+    executor: &dyn Executor,
+    from: Deadline,
+    found: &mut Option<Found>,
+) -> bool {
+    // Before the search, whose view is then at least as new.
+    let applied = replica.raft.last_applied();
+    if found.is_none_or(|found| (found.applied, found.from) != (applied, from)) {
+        let state = replica.raft.state();
+        *found = match blocking(executor, move || state.view().first_deadline(from)).await {
+            Ok(Ok(first)) => Some(Found {
+                applied,
+                from,
+                first,
+            }),
+            Ok(Err(error)) => {
+                let error: &StateError = &error;
+                tracing::error!(%error, "the deadlines of keys cannot be read");
+                None
+            }
+            // The executor ends before this task does.
+            Err(_) => None,
+        };
     }
+    let first = found.and_then(|found| found.first);
+    first.is_some_and(|first| replica.raft.now().has_reached(first))
 }
 
 /// Removes a batch of expired keys. Returns the deadline to continue from, if known.

@@ -136,7 +136,7 @@ impl Exchange {
         }
         loop {
             tokio::select! {
-                () = sleep(REPORT_INTERVAL) => {}
+                () = self.parts.raft.ticks().next(REPORT_INTERVAL) => {}
                 () = self.changed.notified() => {}
             }
             let missed = *lock(&self.missed);

@@ -54,12 +54,12 @@ impl Shards {
                 }
             };
             *lock(&self.progress) = progress;
-            sleep(if state.is_undecided() {
+            let period = if state.is_undecided() {
                 CHILD_PERIOD
             } else {
                 PERIOD
-            })
-            .await;
+            };
+            self.raft.ticks().next(period).await;
         }
     }
 

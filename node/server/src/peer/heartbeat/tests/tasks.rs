@@ -93,6 +93,7 @@ fn start_named(network: &Arc<Network>, number: u16, name_of: fn(u16) -> String) 
         name_of,
     });
     let parts = HeartbeatParts {
+        ticks: kelp_raft::Ticks::of(&PausedClock(Instant::now())),
         identity: identity(number, 1),
         address: address(number),
         telemetry: TelemetryMode::Local,

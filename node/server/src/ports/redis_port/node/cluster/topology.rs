@@ -178,6 +178,6 @@ pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
         foreign.rotate_left(turn);
         asked.extend(foreign.into_iter().take(FOREIGN_COUNT_MAX));
         task::join_few(asked.into_iter().map(|node| ask_for_port(&context, node))).await;
-        tokio::time::sleep(PERIOD).await;
+        context.replica().raft.ticks().next(PERIOD).await;
     }
 }

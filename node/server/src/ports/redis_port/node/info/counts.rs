@@ -58,7 +58,7 @@ pub(crate) async fn sample_rates(context: Arc<RedisContext>) {
             }
             recent.push_back(sample);
         }
-        tokio::time::sleep(SAMPLE_PERIOD).await;
+        context.replica().raft.ticks().next(SAMPLE_PERIOD).await;
     }
 }
 
