@@ -80,6 +80,12 @@ impl<S: KeySource> KeyMerge<S> {
         &mut self.sources
     }
 
+    /// The source at `place` and its bounds, for a caller that moves the only source itself.
+    #[inline]
+    pub(crate) fn source_with_bounds(&mut self, place: usize) -> (&mut S, &Bounds) {
+        (&mut self.sources[place], &self.bounds)
+    }
+
     /// The source of the current key, and the next key of any other source. The caller may advance
     /// the source over keys before that one, and must call `advance` next.
     #[inline]

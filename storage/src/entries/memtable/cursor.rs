@@ -28,6 +28,8 @@ pub(crate) struct MemtableCursor {
     /// The current version, and what it counts as.
     position: u32,
     kind: Kind,
+    /// Whether the next `advance` stays at that version.
+    is_ahead: bool,
     /// The deleted ranges around its own keys, and around those of older sources, which may be
     /// behind.
     ranges: RangeCursor,
@@ -56,6 +58,7 @@ impl MemtableCursor {
             keys: None,
             position: NONE,
             kind: Kind::Delete,
+            is_ahead: false,
             ranges_of_older: ranges.clone(),
             ranges,
         })
@@ -83,6 +86,18 @@ impl MemtableCursor {
     /// hide older sources.
     #[inline]
     pub(crate) fn advance(&mut self, bounds: &Bounds) -> bool {
+        std::mem::take(&mut self.is_ahead) || self.step(bounds)
+    }
+
+    /// Like `advance`, if the next key has a plain value. Otherwise the next call must be `advance`.
+    #[inline]
+    pub(crate) fn advance_to_plain(&mut self, bounds: &Bounds) -> bool {
+        let has_key = self.step(bounds);
+        self.is_ahead = has_key && self.kind != Kind::Put;
+        has_key && !self.is_ahead
+    }
+
+    fn step(&mut self, bounds: &Bounds) -> bool {
         loop {
             let direction = self.direction;
             let Some(number) = self.keys.as_mut().and_then(|keys| keys.next(direction)) else {
@@ -100,16 +115,19 @@ impl MemtableCursor {
             }
             if let Some(version) = versions.back_to(newest, self.sequence) {
                 self.position = version.position;
-                self.kind = match self.ranges.newest(&self.memtable.ranges, key) {
-                    Some((by, _)) if by > version.trailer().sequence() => Kind::Delete,
-                    _ => version.trailer().kind(),
-                };
+                self.kind = version.trailer().kind();
+                if !self.ranges.has_ended()
+                    && let Some((by, _)) = self.ranges.newest(&self.memtable.ranges, key)
+                    && by > version.trailer().sequence()
+                {
+                    self.kind = Kind::Delete;
+                }
                 return true;
             }
         }
     }
 
-    /// The current key. This and the next three calls need a successful `advance`.
+    /// The current key. This and the next four calls need a successful `advance`.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         self.memtable.versions.at(self.position).key()
@@ -130,6 +148,13 @@ impl MemtableCursor {
     #[inline]
     pub(crate) fn shared_value(&self) -> Bytes {
         self.memtable.versions.at(self.position).shared_value()
+    }
+
+    /// The key and the stored value.
+    #[inline]
+    pub(crate) fn entry(&self) -> (&[u8], &[u8]) {
+        let version = self.memtable.versions.at(self.position);
+        (version.key(), version.value())
     }
 
     /// Returns false if there is no further bucket.

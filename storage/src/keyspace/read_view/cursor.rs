@@ -47,6 +47,27 @@ impl Cursor {
         }
     }
 
+    /// Moves to the next key if that is cheap and it has a plain value. Otherwise it returns false,
+    /// and the next call must be `advance`, which goes to that key.
+    #[inline]
+    pub(super) fn advance_to_plain(&mut self, bounds: &Bounds) -> bool {
+        match self {
+            Self::Memtable(cursor) => cursor.advance_to_plain(bounds),
+            Self::Tables(cursor) => cursor.advance_to_plain(bounds),
+            Self::Tree(cursor) => cursor.advance_to_plain(),
+        }
+    }
+
+    /// The current key and the stored value.
+    #[inline]
+    pub(super) fn entry(&self) -> (&[u8], &[u8]) {
+        match self {
+            Self::Memtable(cursor) => cursor.entry(),
+            Self::Tables(cursor) => (cursor.current().key(), cursor.current().value_slice()),
+            Self::Tree(cursor) => (cursor.key(), cursor.value()),
+        }
+    }
+
     /// The kind of the current version.
     #[inline]
     pub(super) fn kind(&self) -> Kind {

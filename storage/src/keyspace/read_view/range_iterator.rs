@@ -183,11 +183,8 @@ impl RangeIterator {
     /// The entry that `advance` has found.
     #[inline]
     pub(crate) fn entry(&self) -> Lent<'_> {
-        let source = &self.merge.sources()[self.found.place];
-        (
-            source.key(),
-            &source.value_slice()[self.found.value_start..],
-        )
+        let (key, stored) = self.merge.sources()[self.found.place].entry();
+        (key, &stored[self.found.value_start..])
     }
 
     /// The entry that `advance` has found, to keep.
@@ -205,8 +202,8 @@ impl RangeIterator {
     #[inline]
     pub(crate) fn advance(&mut self) -> Result<bool, Box<StorageError>> {
         if self.is_direct
-            && let Cursor::Tree(tree) = &mut self.merge.sources_mut()[self.found.place]
-            && tree.advance_to_plain()
+            && let (source, bounds) = self.merge.source_with_bounds(self.found.place)
+            && source.advance_to_plain(bounds)
         {
             return Ok(true);
         }

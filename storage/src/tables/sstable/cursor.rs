@@ -36,6 +36,8 @@ pub(crate) struct SstableCursor {
 enum State {
     Unpositioned,
     AtKey,
+    /// A forward scan is at the newest version of a key that it has not returned yet.
+    BeforeKey,
     Ended,
     /// The scan has failed permanently.
     Failed(Box<SstableError>),
@@ -75,19 +77,23 @@ impl SstableCursor {
     /// call repeats it.
     #[inline]
     pub(crate) fn advance(&mut self, bounds: &Bounds) -> Result<bool, SstableError> {
-        let has_stepped = matches!(
-            (&self.state, self.direction),
-            (State::AtKey, Direction::Forward)
-        ) && self.entries.next_if_other_key();
-        if has_stepped {
-            let entry = self.entries.in_block();
-            if entry.trailer().sequence() <= self.sequence
-                && (self.is_block_within || is_before_end(entry.user_key(), &bounds.1))
-            {
-                return Ok(true);
-            }
+        if self.step_in_block(bounds) {
+            return Ok(true);
         }
-        self.search(bounds, has_stepped)
+        self.search(bounds)
+    }
+
+    /// Like `advance`, if the next key is in the same block and has a plain value. Otherwise the
+    /// next call must be `advance`.
+    #[inline]
+    pub(crate) fn advance_to_plain(&mut self, bounds: &Bounds) -> bool {
+        if self.step_in_block(bounds) {
+            if self.kind() == Kind::Put {
+                return true;
+            }
+            self.state = State::BeforeKey;
+        }
+        false
     }
 
     /// The current key. This and the next three calls need a successful `advance`.
@@ -133,17 +139,33 @@ impl SstableCursor {
         (Bytes::copy_from_slice(self.key()), change)
     }
 
-    /// The general case of `advance`. With `has_stepped`, `entries` has already left the last key.
+    /// The usual case of `advance`: the next entry of the block is the visible version of a key.
+    fn step_in_block(&mut self, bounds: &Bounds) -> bool {
+        if matches!(
+            (&self.state, self.direction),
+            (State::AtKey, Direction::Forward)
+        ) && self.entries.next_if_other_key()
+        {
+            let entry = self.entries.in_block();
+            if entry.trailer().sequence() <= self.sequence
+                && (self.is_block_within || is_before_end(entry.user_key(), &bounds.1))
+            {
+                return true;
+            }
+            self.state = State::BeforeKey;
+        }
+        false
+    }
+
+    /// The general case of `advance`.
     #[inline(never)]
-    fn search(&mut self, bounds: &Bounds, has_stepped: bool) -> Result<bool, SstableError> {
+    fn search(&mut self, bounds: &Bounds) -> Result<bool, SstableError> {
         let left = match (&self.state, self.direction) {
             (State::Ended, _) => return Ok(false),
             (State::Failed(error), _) => return Err(SstableError::clone(error)),
             (State::Unpositioned, _) => self.seek_start(bounds),
-            (State::AtKey, Direction::Forward) if !has_stepped => {
-                self.skip_versions(Trailer::AFTER_ALL)
-            }
-            (State::AtKey, _) => Ok(()),
+            (State::AtKey, Direction::Forward) => self.skip_versions(Trailer::AFTER_ALL),
+            (State::AtKey | State::BeforeKey, _) => Ok(()),
         };
         let found = left.and_then(|()| match self.direction {
             Direction::Forward => self.find_forward(&bounds.1),

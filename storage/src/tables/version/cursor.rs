@@ -124,6 +124,12 @@ impl VersionCursor {
         }
     }
 
+    /// See [`SstableCursor::advance_to_plain`].
+    #[inline]
+    pub(crate) fn advance_to_plain(&mut self, bounds: &Bounds) -> bool {
+        (self.open.as_mut()).is_some_and(|cursor| cursor.advance_to_plain(bounds))
+    }
+
     /// The cursor that is at the current key, after a successful `advance`.
     #[inline]
     pub(crate) fn current(&self) -> &SstableCursor {

@@ -65,6 +65,7 @@ impl BlockCursor {
         self.block.bytes.slice(self.value_start..self.next)
     }
 
+    #[inline]
     pub(in super::super) fn value_slice(&self) -> &[u8] {
         &self.block.bytes[self.value_start..self.next]
     }
