@@ -52,7 +52,7 @@ struct State {
     /// By their first keys.
     runs: BTreeMap<Bytes, Run>,
     /// The keys of recent puts, oldest first.
-    puts: VecDeque<(SequenceNumber, Bytes)>,
+    puts: VecDeque<(SequenceNumber, Vec<u8>)>,
     /// `None` until the first tracked write.
     noted_from: Option<SequenceNumber>,
     /// Puts since the last cache hit.
@@ -153,11 +153,14 @@ impl State {
             self.noted_from = Some(sequence);
             return;
         }
-        if self.puts.len() == PUTS_MAX {
-            self.noted_from = self.puts.pop_front().map(|(oldest, _)| oldest);
+        let mut copy = Vec::new();
+        if self.puts.len() == PUTS_MAX
+            && let Some((oldest, buffer)) = self.puts.pop_front()
+        {
+            (self.noted_from, copy) = (Some(oldest), buffer);
         }
-        let key = Bytes::copy_from_slice(key);
-        self.puts.push_back((sequence, key));
+        key.clone_into(&mut copy);
+        self.puts.push_back((sequence, copy));
     }
 
     /// Splits the run that contains `key`, leaving the key out.
