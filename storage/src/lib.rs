@@ -129,6 +129,8 @@ pub use entries::sequence_number::SequenceNumber;
 pub use kelp_seams::WallMillis;
 pub use keyspace::Snapshot;
 pub use keyspace::iter::Iter;
+#[doc(hidden)]
+pub use keyspace::read_view::ConsecutiveKeys;
 pub use keyspace::read_view::{Cached, RangeIterator, ReadView, Walk};
 pub use keyspace::transaction::{Isolation, Swap, Transaction, TransactionRange};
 pub use keyspace::transaction::{TransactionOptions, WriteTransaction};

@@ -37,7 +37,7 @@ use crate::entries::sequence_number::SequenceNumber;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 pub(crate) use arena::COPIED_BYTES_MAX;
-use arena::{LARGE_BATCH_BYTES, NewVersion};
+use arena::{LARGE_BATCH_BYTES, NewVersion, Version};
 pub(crate) use cursor::MemtableCursor;
 pub(crate) use merge::MemtableMerge;
 pub(crate) use order::GroupOf;
@@ -265,12 +265,38 @@ impl Memtable {
     /// The newest change of `key` at or below `sequence`; none if this memtable holds no such
     /// version.
     pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Change> {
+        let change = |version: Version<'_>| {
+            Change::from_stored(version.trailer().kind(), version.shared_value())
+        };
+        Some(self.newest(key, sequence)?.map_or(Change::Delete, change))
+    }
+
+    /// Like `get`, with the kind and the stored value.
+    #[inline]
+    pub(crate) fn get_borrowed(
+        &self,
+        key: HashedKey<'_>,
+        sequence: SequenceNumber,
+    ) -> Option<(Kind, &[u8])> {
+        Some(match self.newest(key, sequence)? {
+            Some(version) => (version.trailer().kind(), version.value()),
+            None => (Kind::Delete, &[]),
+        })
+    }
+
+    #[expect(
+        clippy::option_option,
+        reason = "unwritten, in a deleted range, or a version"
+    )]
+    #[expect(clippy::inline_always, reason = "a call costs each lookup")]
+    #[inline(always)]
+    fn newest(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Option<Version<'_>>> {
         let version = self.versions.newest_at(key, sequence);
         let written = version.map_or(SequenceNumber::ZERO, |version| version.trailer().sequence());
         if self.ranges.is_deleted(key.bytes, written, sequence) {
-            return Some(Change::Delete);
+            return Some(None);
         }
-        version.map(|version| Change::from_stored(version.trailer().kind(), version.shared_value()))
+        version.map(Some)
     }
 
     /// Loads what `get` will need into the CPU cache, and takes out the hashes of the keys it has.

@@ -4,9 +4,11 @@
 //! space of those sources cannot be freed meanwhile.
 
 mod calls;
+mod consecutive;
 mod cursor;
 pub(super) mod deleted_runs;
 mod key_buffer;
+mod lend;
 pub(crate) mod outdated;
 mod passed_keys;
 mod range_iterator;
@@ -34,6 +36,7 @@ use crate::tables::sstable::{CachedLookup, KeyVersion};
 use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
+pub use consecutive::ConsecutiveKeys;
 pub(crate) use range_iterator::Lent;
 pub use range_iterator::RangeIterator;
 pub use walk::Walk;
@@ -126,14 +129,7 @@ impl ReadView {
         if let Some(change) = self.newest_above_tables(hashed) {
             return Cached::Hit(change.into_value(self.time));
         }
-        match self.sources.version().get_cached(key, self.sequence) {
-            CachedLookup::Hit(found) => {
-                Cached::Hit(self.change_from_table(hashed, found).into_value(self.time))
-            }
-            CachedLookup::Absent if !self.sources.is_dropped() => Cached::Hit(None),
-            // `get` reports a dropped keyspace.
-            CachedLookup::Absent | CachedLookup::NeedsDisk => Cached::NeedsDisk,
-        }
+        self.cached_in_tables(hashed)
     }
 
     /// Prepares lookups of `keys`, by loading their rows from main memory into the CPU cache.
@@ -192,10 +188,31 @@ impl ReadView {
         if let Some(change) = self.newest_above_tables(hashed) {
             return Ok(Some(change));
         }
+        self.newest_in_tables(hashed)
+    }
+
+    #[inline]
+    fn newest_in_tables(&self, hashed: HashedKey<'_>) -> Result<Option<Change>, StorageError> {
         self.sources.check_exists()?;
-        let found = self.sources.version().get(key, self.sequence);
+        let found = self.sources.version().get(hashed.bytes, self.sequence);
         let found = found.map_err(|error| outdated::explain(self.origin.as_deref(), error))?;
         Ok(found.map(|found| self.change_from_table(hashed, found)))
+    }
+
+    #[inline]
+    fn cached_in_tables(&self, hashed: HashedKey<'_>) -> Cached {
+        match self
+            .sources
+            .version()
+            .get_cached(hashed.bytes, self.sequence)
+        {
+            CachedLookup::Hit(found) => {
+                Cached::Hit(self.change_from_table(hashed, found).into_value(self.time))
+            }
+            CachedLookup::Absent if !self.sources.is_dropped() => Cached::Hit(None),
+            // `get` reports a dropped keyspace.
+            CachedLookup::Absent | CachedLookup::NeedsDisk => Cached::NeedsDisk,
+        }
     }
 
     /// Like `newest`, but the value may be empty instead.

@@ -125,6 +125,17 @@ impl Rows {
 
     /// The value of `key` for a view at `sequence` whose memtables do not have the key.
     pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Bytes> {
+        self.with_value(key, sequence, Bytes::copy_from_slice)
+    }
+
+    /// Like `get`, but lends the value to `read` while its shard is locked.
+    #[inline]
+    pub(crate) fn with_value<T>(
+        &self,
+        key: HashedKey<'_>,
+        sequence: SequenceNumber,
+        read: impl FnOnce(&[u8]) -> T,
+    ) -> Option<T> {
         let deleted_through = self.deleted_through.load(Ordering::Acquire);
         let (mut shard, key) = self.lock(key);
         let is_usable = |since: &mut u64| {
@@ -139,7 +150,7 @@ impl Rows {
             }
             *since <= sequence.get()
         };
-        shard.get(key, is_usable).map(Bytes::copy_from_slice)
+        shard.get(key, is_usable).map(read)
     }
 
     /// Loads what `get` will need into the CPU cache. It leaves out the keys of busy shards.

@@ -2,6 +2,7 @@
 
 mod closures;
 mod handles;
+mod lookups;
 mod model;
 mod newcomer;
 mod ranges;
