@@ -3,6 +3,9 @@
 mod grisu;
 pub(crate) mod long_double;
 
+/// A double holds each integer of so many digits.
+const EXACT_DIGITS_MAX: usize = 15;
+
 /// An integer without plus sign, leading zero or surrounding text.
 pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
     match text {
@@ -16,6 +19,13 @@ pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
 
 /// A decimal or hexadecimal number, or infinity. NaN, overflow and underflow to zero are refused.
 pub(crate) fn parse_float(text: &[u8]) -> Option<f64> {
+    // Most scores are counts or times.
+    if (1..=EXACT_DIGITS_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
+        return Some(
+            text.iter()
+                .fold(0.0, |sum, digit| sum * 10.0 + f64::from(digit - b'0')),
+        );
+    }
     let (number, has_nonzero_digit) = read_float(str::from_utf8(text).ok()?)?;
     let is_out_of_range = has_nonzero_digit && (number.is_infinite() || number == 0.0);
     (!is_out_of_range).then_some(number)
