@@ -14,18 +14,17 @@ pub(crate) mod maintenance;
 pub(crate) mod members;
 pub(crate) mod paging;
 pub(crate) mod pop;
+mod record;
 pub(crate) mod sample;
 pub(crate) mod tree;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 
 use crate::context::ROW_WORK;
 use crate::layout::{
-    HEAD_BYTES, element_prefix, encode_head, join, prefix_span, put_sized, put_varint, take_sized,
-    take_varint,
+    Head, StackKey, copied, element_prefix, encode_head, prefix_span, take_varint,
 };
-use crate::stored::Stored;
-use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
+use crate::{Class, Context, Deadline, Kind, Reply, Result, Row, Span, Value};
 use inline::Inline;
 use paging::Paging;
 
@@ -40,7 +39,7 @@ pub(crate) struct Collection {
     /// The number of elements, in either layout.
     pub(crate) count: u64,
     /// Fields of the type. They never contain the prefix, so rows can be copied to another key.
-    pub(crate) header: Bytes,
+    pub(crate) header: StackKey,
     /// Name and value of each element; empty when it is in rows.
     pub(crate) inline: Inline,
     /// Only for a collection in rows.
@@ -50,23 +49,34 @@ pub(crate) struct Collection {
     pub(crate) announced_count: usize,
     /// 0 while it is inline.
     id: u64,
-    prefix: Bytes,
+    prefix: StackKey,
     /// The record that saving replaces.
-    old: Option<Value>,
+    old: Option<Head>,
 }
 
 impl Collection {
     /// Reads a collection; another type is an error.
-    pub(crate) fn open(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Option<Self>> {
-        let found = context.lookup_as(key, kind)?;
-        found
-            .map(|value| Self::decode(context, key, value))
-            .transpose()
+    pub(crate) fn open(
+        context: &mut Context<'_>,
+        key: &Bytes,
+        kind: Kind,
+    ) -> Result<Option<Box<Self>>> {
+        Ok(Some(Self::open_or_new(context, key, kind)?).filter(|found| found.old.is_some()))
     }
 
-    /// Like `open`, with an empty collection for an absent key.
-    pub(crate) fn open_or_new(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
-        Ok(Self::open(context, key, kind)?.unwrap_or_else(|| Self::new(key, kind)))
+    /// Like `open`, with an empty collection for an absent key. The box costs less than its moves.
+    pub(crate) fn open_or_new(
+        context: &mut Context<'_>,
+        key: &Bytes,
+        kind: Kind,
+    ) -> Result<Box<Self>> {
+        let mut collection = Box::new(Self::new(key, kind));
+        if !collection.read_if_current(context)?
+            && let Some(value) = context.lookup_as(key, kind)?
+        {
+            *collection = Self::decode(context, key, value)?;
+        }
+        Ok(collection)
     }
 
     /// An empty collection that replaces whatever the key holds. The old rows are deleted at once.
@@ -79,7 +89,7 @@ impl Collection {
     /// Deletes the rows of the key's present value, which saving this new collection replaces.
     pub(crate) fn displace(&mut self, context: &mut Context<'_>) -> Result<()> {
         let old = context.lookup_stored(&self.key)?;
-        self.old = old.as_ref().map(Stored::head);
+        self.old = old.as_ref().map(|old| Head::from(&old.head()));
         old.map_or(Ok(()), |old| context.discard_rows(&self.key, &old))
     }
 
@@ -102,63 +112,19 @@ impl Collection {
         })
     }
 
-    /// Reads the record of a key in the current database.
-    pub(crate) fn decode(context: &Context<'_>, key: &Bytes, value: Value) -> Result<Self> {
-        let mut body = value.body.clone();
-        let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
-        let flags = body.try_get_u8()?;
-        let header = take_sized(&mut body)?;
-        let (mut inline, mut prefix, mut paging) = (Inline::default(), Bytes::new(), None);
-        if id == 0 {
-            inline = Inline::decode(body)?;
-            if inline.count() as u64 != count {
-                return Err(Error::Corrupt("collection"));
-            }
-        } else {
-            prefix = element_prefix(context.database, key, id);
-            if !body.is_empty() {
-                paging = Some(Paging::decode(prefix.clone(), body)?);
-            }
-        }
-        context.charge(16 * inline.count() as u64)?;
-        let (kind, deadline) = (value.kind, value.deadline);
-        Ok(Self {
-            key: key.clone(),
-            kind,
-            deadline,
-            flags,
-            count,
-            header,
-            inline,
-            paging,
-            announced_count: 0,
-            id,
-            prefix,
-            old: Some(value),
-        })
-    }
-
     /// The prefix of a value's rows and its number of elements, if it is in rows.
     pub(crate) fn rows_of(database: u8, key: &[u8], value: &Value) -> Result<Option<(Bytes, u64)>> {
         if value.kind == Kind::String {
             return Ok(None);
         }
-        let mut body = value.body.clone();
+        let mut body = &value.body[..];
         let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
         Ok((id != 0).then(|| (element_prefix(database, key, id), count)))
     }
 
-    /// The header of a collection's record, without decoding its elements.
-    pub(crate) fn header_of(value: &Value) -> Result<Bytes> {
-        let mut body = value.body.clone();
-        let (_id, _count) = (take_varint(&mut body)?, take_varint(&mut body)?);
-        let _flags = body.try_get_u8()?;
-        take_sized(&mut body)
-    }
-
-    /// The record as it was last read or saved.
-    pub(crate) fn into_record(self) -> Option<Value> {
-        self.old
+    /// The record of a collection that has just been saved, unless that has removed it.
+    pub(crate) fn saved_record(&self) -> Option<Value> {
+        self.old.map(|head| head.with_body(self.encode()))
     }
 
     pub(crate) fn is_inline(&self) -> bool {
@@ -174,14 +140,20 @@ impl Collection {
     /// Switches to the rows of a new id, and returns the inline elements for the caller to write.
     pub(crate) fn move_to_rows(&mut self, context: &Context<'_>) -> Vec<Row> {
         (self.id, self.paging) = (context.environment.revision, None);
-        self.prefix = element_prefix(context.database, &self.key, self.id);
+        self.prefix = StackKey::of_elements(context.database, &self.key, self.id);
         std::mem::take(&mut self.inline).rows().collect()
     }
 
     /// The key of a row in one of the collection's tables.
     pub(crate) fn row_key(&self, table: u8, rest: &[u8]) -> Bytes {
+        copied(&self.lookup_key(table, rest))
+    }
+
+    /// Like `row_key`, without an allocation.
+    #[inline]
+    pub(crate) fn lookup_key(&self, table: u8, rest: &[u8]) -> StackKey {
         debug_assert!(!self.is_inline(), "an inline collection has no rows");
-        join(&[&self.prefix, &[table], rest])
+        self.prefix.of_row(table, rest)
     }
 
     /// The least work of reading one of its elements in a scan.
@@ -229,13 +201,11 @@ impl Collection {
             let (kind, deadline) = (self.kind, self.deadline);
             let record =
                 self.encode_after(&encode_head(kind, context.environment.revision, deadline));
-            let body = record.slice(HEAD_BYTES..);
-            context.put_record(&self.key, old.as_ref(), kind, record, deadline)?;
-            self.old = Some(Value {
+            context.put_record(&self.key, old, kind, record, deadline)?;
+            self.old = Some(Head {
                 kind,
                 revision: context.environment.revision,
                 deadline,
-                body,
             });
         }
         if let Some(name) = event {
@@ -259,6 +229,7 @@ impl Collection {
     }
 
     /// An empty collection without a record.
+    #[inline]
     pub(crate) fn new(key: &Bytes, kind: Kind) -> Self {
         Self {
             key: key.clone(),
@@ -266,42 +237,13 @@ impl Collection {
             deadline: None,
             flags: 0,
             count: 0,
-            header: Bytes::new(),
+            header: StackKey::EMPTY,
             inline: Inline::default(),
             paging: None,
             announced_count: 0,
             id: 0,
-            prefix: Bytes::new(),
+            prefix: StackKey::EMPTY,
             old: None,
         }
-    }
-
-    /// The body of the record.
-    pub(crate) fn encode(&self) -> Bytes {
-        self.encode_after(&[])
-    }
-
-    /// `head` and the body, in one buffer.
-    #[inline]
-    fn encode_after(&self, head: &[u8]) -> Bytes {
-        let inline = self.inline.encoded();
-        let paging_bytes = self.paging.as_ref().map_or(0, Paging::estimated_bytes);
-        let mut out =
-            Vec::with_capacity(head.len() + 24 + self.header.len() + inline.len() + paging_bytes);
-        out.extend_from_slice(head);
-        put_varint(&mut out, self.id);
-        let count = if self.is_inline() {
-            self.inline.count() as u64
-        } else {
-            self.count
-        };
-        put_varint(&mut out, count);
-        out.push(self.flags);
-        put_sized(&mut out, &self.header);
-        out.extend_from_slice(inline);
-        if let Some(paging) = &self.paging {
-            paging.encode_into(&mut out);
-        }
-        out.into()
     }
 }

@@ -88,7 +88,33 @@ pub struct Value {
 impl Value {
     /// Reads a record. That of a string in segments is an error; `Context::lookup` reads those too.
     pub fn decode(mut bytes: Bytes) -> Result<Self> {
-        let Some(head) = bytes.first_chunk::<HEAD_BYTES>() else {
+        let Head {
+            kind,
+            revision,
+            deadline,
+        } = Head::decode(&bytes)?;
+        bytes.advance(HEAD_BYTES);
+        Ok(Self {
+            kind,
+            revision,
+            deadline,
+            body: bytes,
+        })
+    }
+}
+
+/// The start of a record: a [`Value`] without its body.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Head {
+    pub(crate) kind: Kind,
+    pub(crate) revision: u64,
+    pub(crate) deadline: Option<Deadline>,
+}
+
+impl Head {
+    #[inline]
+    pub(crate) fn decode(record: &[u8]) -> Result<Self> {
+        let Some(head) = record.first_chunk::<HEAD_BYTES>() else {
             return Err(Error::Corrupt("record"));
         };
         let Some(kind) = Kind::from_number(head[0]) else {
@@ -101,14 +127,31 @@ impl Value {
             (FLAG_DATE, date) => Some(Deadline::Date(date)),
             _ => return Err(Error::Corrupt("record flags")),
         };
-        let revision = number(2);
-        bytes.advance(HEAD_BYTES);
         Ok(Self {
             kind,
-            revision,
+            revision: number(2),
             deadline,
-            body: bytes,
         })
+    }
+
+    #[inline]
+    pub(crate) fn with_body(self, body: Bytes) -> Value {
+        Value {
+            kind: self.kind,
+            revision: self.revision,
+            deadline: self.deadline,
+            body,
+        }
+    }
+}
+
+impl From<&Value> for Head {
+    fn from(value: &Value) -> Self {
+        Self {
+            kind: value.kind,
+            revision: value.revision,
+            deadline: value.deadline,
+        }
     }
 }
 
@@ -188,21 +231,7 @@ pub(crate) fn expiry_key(deadline: Deadline, database: u8, key: &[u8]) -> Bytes 
 
 /// The common prefix of a collection's rows. The escaping keeps the order of user keys.
 pub fn element_prefix(database: u8, key: &[u8], id: u64) -> Bytes {
-    let mut out = Vec::with_capacity(key.len() + 12);
-    out.extend_from_slice(&[ELEMENT, database]);
-    if key.contains(&0) {
-        for byte in key {
-            out.push(*byte);
-            if *byte == 0 {
-                out.push(0xFF);
-            }
-        }
-    } else {
-        out.extend_from_slice(key);
-    }
-    out.extend_from_slice(&[0, 1]);
-    out.extend_from_slice(&id.to_be_bytes());
-    out.into()
+    copied(&StackKey::of_elements(database, key, id))
 }
 
 /// The database, user key and id at the start of a row's key.
@@ -242,7 +271,17 @@ pub(crate) fn join(parts: &[&[u8]]) -> Bytes {
     out.into_boxed_slice().into()
 }
 
-/// Like [`join`], on the stack unless it is long. It is for a key that is only looked up.
+/// Like `Bytes::copy_from_slice`, in fewer instructions.
+#[inline]
+pub(crate) fn copied(bytes: &[u8]) -> Bytes {
+    if bytes.is_empty() {
+        return Bytes::new();
+    }
+    Box::<[u8]>::from(bytes).into()
+}
+
+/// Like [`join`], without an allocation unless it is long. It is for keys and headers.
+#[derive(Clone, Debug)]
 pub(crate) struct StackKey {
     short: [u8; Self::SHORT_BYTES_MAX],
     length: usize,
@@ -253,21 +292,50 @@ impl StackKey {
     /// The row of a member fits if the key and the name are a UUID each.
     const SHORT_BYTES_MAX: usize = 96;
 
+    pub(crate) const EMPTY: Self = Self {
+        short: [0; Self::SHORT_BYTES_MAX],
+        length: 0,
+        long: Vec::new(),
+    };
+
     #[inline]
     pub(crate) fn join(parts: &[&[u8]]) -> Self {
+        let mut key = Self::EMPTY;
+        for part in parts {
+            key.push(part);
+        }
+        key
+    }
+
+    /// Like [`element_prefix`].
+    #[inline]
+    pub(crate) fn of_elements(database: u8, key: &[u8], id: u64) -> Self {
+        let mut prefix = Self::EMPTY;
+        prefix.push(&[ELEMENT, database]);
+        if key.contains(&0) {
+            let parts: Vec<_> = key.split(|byte| *byte == 0).collect();
+            prefix.push(&parts.join(&[0, 0xFF][..]));
+        } else {
+            prefix.push(key);
+        }
+        prefix.push(&[0, 1]);
+        prefix.push(&id.to_be_bytes());
+        prefix
+    }
+
+    /// The key of a row in one of the tables below this prefix.
+    #[inline]
+    pub(crate) fn of_row(&self, table: u8, rest: &[u8]) -> Self {
         let mut key = Self {
-            short: [0; Self::SHORT_BYTES_MAX],
-            length: parts.iter().map(|part| part.len()).sum(),
+            short: self.short,
+            length: self.length + 1 + rest.len(),
             long: Vec::new(),
         };
-        if key.length > Self::SHORT_BYTES_MAX {
-            key.long = parts.concat();
-            return key;
-        }
-        let mut at = 0;
-        for part in parts {
-            key.short[at..at + part.len()].copy_from_slice(part);
-            at += part.len();
+        if let Some([first, others @ ..]) = key.short.get_mut(self.length..key.length) {
+            *first = table;
+            others.copy_from_slice(rest);
+        } else {
+            key.long = [self, &[table][..], rest].concat();
         }
         key
     }
@@ -275,7 +343,43 @@ impl StackKey {
     /// Like [`record_key`].
     #[inline]
     pub(crate) fn of_record(database: u8, key: &[u8]) -> Self {
-        Self::join(&[&[RECORD, database], key])
+        Self::of_two(&[RECORD, database], key)
+    }
+
+    /// Like `join`. A first part of a constant length is copied without a call.
+    #[inline]
+    pub(crate) fn of_two(first: &[u8], second: &[u8]) -> Self {
+        let mut key = Self::EMPTY;
+        key.push(first);
+        key.push(second);
+        key
+    }
+
+    /// Replaces its bytes.
+    #[inline]
+    pub(crate) fn set(&mut self, bytes: &[u8]) {
+        self.length = 0;
+        self.long.clear();
+        self.push(bytes);
+    }
+
+    #[inline]
+    fn push(&mut self, part: &[u8]) {
+        let end = self.length + part.len();
+        match self.short.get_mut(self.length..end) {
+            Some(free) => free.copy_from_slice(part),
+            None => self.push_long(part),
+        }
+        self.length = end;
+    }
+
+    #[cold]
+    fn push_long(&mut self, part: &[u8]) {
+        if let Some(short) = self.short.get(..self.length) {
+            self.long.reserve(2 * Self::SHORT_BYTES_MAX + part.len());
+            self.long.extend_from_slice(short);
+        }
+        self.long.extend_from_slice(part);
     }
 }
 
@@ -308,23 +412,23 @@ pub(crate) fn varint_bytes(number: u64) -> usize {
 pub(crate) fn take_varint(bytes: &mut impl Buf) -> Result<u64> {
     let (number, length) = match bytes.chunk() {
         [byte @ ..0x80, ..] => (u64::from(*byte), 1),
-        long => long_varint(long)?,
+        long => long_varint(long).ok_or(Error::Corrupt("number"))?,
     };
     bytes.advance(length);
     Ok(number)
 }
 
 /// The LEB128 number at the start of `bytes`, and its length.
-fn long_varint(bytes: &[u8]) -> Result<(u64, usize)> {
+fn long_varint(bytes: &[u8]) -> Option<(u64, usize)> {
     const BYTES_MAX: usize = 10;
     let mut number = 0;
     for (at, byte) in bytes.iter().take(BYTES_MAX).enumerate() {
         number |= u64::from(byte & 0x7F) << (7 * at);
         if *byte < 0x80 {
-            return Ok((number, at + 1));
+            return Some((number, at + 1));
         }
     }
-    Err(Error::Corrupt("number"))
+    None
 }
 
 /// Appends bytes with their length.
@@ -339,6 +443,13 @@ pub(crate) fn take_sized(bytes: &mut Bytes) -> Result<Bytes> {
         Ok(length) if length <= bytes.len() => Ok(bytes.split_to(length)),
         _ => Err(Error::Corrupt("length")),
     }
+}
+
+/// Like `take_sized`, from a slice.
+#[inline]
+pub(crate) fn take_slice<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8]> {
+    let length = usize::try_from(take_varint(bytes)?).unwrap_or(usize::MAX);
+    bytes.split_off(..length).ok_or(Error::Corrupt("length"))
 }
 
 /// Only for stored data: a client's malformed input must become an error reply instead.

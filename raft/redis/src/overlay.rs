@@ -2,6 +2,7 @@
 //!
 //! A key that several requests change is written once.
 
+mod patch;
 mod points;
 
 use std::cell::{Cell, RefCell};
@@ -14,6 +15,8 @@ use bytes::Bytes;
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::{Direction, Result, Rows, ScanCache, Span, Store};
+use patch::UndoPatch;
+pub(crate) use patch::{OpenRow, Patch};
 pub(crate) use points::Key;
 use points::{Point, Points};
 
@@ -52,6 +55,8 @@ pub struct Overlay {
     older_count: usize,
     /// What the running request replaced, oldest first.
     undo_points: Vec<(usize, Option<Point>)>,
+    /// The patches of a position are older than its entries in `undo_points`.
+    undo_patches: Vec<UndoPatch>,
     undo_spans: Vec<(Bytes, Option<Bytes>)>,
     growth: Growth,
     /// Decides what a script call is charged. Neither a rollback nor `drain` changes it.
@@ -85,25 +90,34 @@ impl Overlay {
             self.undo_points = Vec::new();
         }
         let spans = std::mem::take(&mut self.spans).into_iter();
-        let points = std::mem::take(&mut self.points)
-            .into_sorted()
-            .into_iter()
-            .map(|(key, value)| match value {
-                Some(value) => Write::Put(key, value),
-                None => Write::Delete(key),
-            });
-        self.begin();
+        let points =
+            std::mem::take(&mut self.points)
+                .into_writes()
+                .map(|(key, value)| match value {
+                    Some(value) => Write::Put(key, value),
+                    None => Write::Delete(key),
+                });
+        self.start_request();
         spans
             .map(|(start, end)| Write::DeleteSpan(start..end))
             .chain(points)
     }
 
     /// Starts a request. Earlier writes can no longer be rolled back.
+    #[inline]
     pub fn begin(&mut self) {
+        // `drain` and `roll_back` leave nothing to undo.
+        if !self.is_empty() || self.steps.get() > 0 {
+            self.start_request();
+        }
+    }
+
+    fn start_request(&mut self) {
         self.request += 1;
         self.older_count = self.points.len();
         self.growth = Growth::default();
         self.undo_points.clear();
+        self.undo_patches.clear();
         self.undo_spans.clear();
         if self.is_empty() && self.steps.take() >= UNCACHED_STEPS_MAX {
             self.scans = ScanCache::default();
@@ -111,11 +125,19 @@ impl Overlay {
     }
 
     /// Undoes the writes of the running request.
+    #[inline]
     pub fn roll_back(&mut self) {
+        if !self.is_empty() {
+            self.undo();
+        }
+    }
+
+    fn undo(&mut self) {
         for (position, old) in self.undo_points.drain(..).rev() {
             self.scans.forget_key(self.points.at(position).0);
             self.points.replace(position, old);
         }
+        self.roll_back_patches();
         self.points.truncate(self.older_count);
         for (start, _) in &self.undo_spans {
             if let Some(end) = self.spans.get(start) {
@@ -142,9 +164,14 @@ impl Overlay {
         let position = self.points.position(key);
         self.scans.forget_key(self.points.at(position).0);
         self.growth.written_bytes += key_bytes + value.as_ref().map_or(0, Bytes::len);
-        let old = self
-            .points
-            .replace(position, Some(Point { value, request }));
+        let old = self.points.replace(
+            position,
+            Some(Point {
+                value,
+                request,
+                is_patched: false,
+            }),
+        );
         let replaced = old
             .as_ref()
             .and_then(|old| old.value.as_ref())
@@ -152,7 +179,9 @@ impl Overlay {
         match &old {
             Some(old) if old.request == request => {
                 self.growth.written_bytes -= key_bytes + replaced;
-                return replaced;
+                if !old.is_patched {
+                    return replaced;
+                }
             }
             Some(_) => self.growth.replaced_bytes += key_bytes + replaced,
             None => self.growth.count += 1,
@@ -209,14 +238,28 @@ impl Overlay {
         }
     }
 
+    /// Like `get`; see [`Store::with_value`].
+    pub(crate) fn with_value(
+        &self,
+        store: &dyn Store,
+        key: &[u8],
+        read: &mut dyn FnMut(&[u8]),
+    ) -> Result<()> {
+        match self.pending(key) {
+            Some(Some(value)) => read(value),
+            Some(None) => {}
+            None => return store.with_value(key, read),
+        }
+        Ok(())
+    }
+
     /// What the pending writes make of `key`, if they change it.
     #[expect(clippy::option_option, reason = "unchanged, deleted or set")]
     #[inline]
     pub(crate) fn pending(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         match self.points.get(key) {
-            Some(point) => Some(point.value.as_ref()),
-            None if self.spans.is_empty() => None,
-            None => self.span_around(key).map(|_| None),
+            Some((_, point)) => Some(point.value.as_ref()),
+            None => self.is_in_span(key).then_some(None),
         }
     }
 
@@ -330,6 +373,11 @@ impl Overlay {
         })
     }
 
+    #[inline]
+    fn is_in_span(&self, key: &[u8]) -> bool {
+        !self.spans.is_empty() && self.span_around(key).is_some()
+    }
+
     fn span_around(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
         let before = self
             .spans
@@ -402,9 +450,20 @@ mod tests {
                     model.remove(&key);
                     overlay.set(key, None);
                 }
+                10..16 if model.contains_key(&key) => {
+                    for _ in 0..random.pick(&[1, 1, 1, 2, 70]) {
+                        let (offset, bytes) = (random.below(3), [random.pick(b"abc"); 6]);
+                        let mut value = model[&key].to_vec();
+                        value[offset..offset + 6].copy_from_slice(&bytes);
+                        model.insert(key.clone(), value.into());
+                        let row = overlay.open(&store, &key).unwrap().unwrap();
+                        overlay.patch(&key, row, Patch { offset, bytes });
+                    }
+                    assert!(overlay.undo_patches.len() <= 64);
+                }
                 _ => {
-                    model.insert(key.clone(), Bytes::from(step.to_string()));
-                    overlay.set(key, Some(step.to_string().into()));
+                    model.insert(key.clone(), Bytes::from(format!("{step:8}")));
+                    overlay.set(key, Some(format!("{step:8}").into()));
                 }
             }
             assert_eq!(overlay.get(&store, &from), Ok(model.get(&from).cloned()));

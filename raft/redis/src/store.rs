@@ -42,6 +42,17 @@ pub trait Store {
     /// The value of `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>>;
 
+    /// Lends the value of `key` to `read`, if it has one. That saves a copy.
+    ///
+    /// `read` may run under a lock of the store. It must be short, and must not use the store.
+    #[doc(hidden)]
+    fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if let Some(value) = self.get(key)? {
+            read(&value);
+        }
+        Ok(())
+    }
+
     /// The rows of `span`, which is not empty.
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_>;
 

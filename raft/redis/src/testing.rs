@@ -208,27 +208,44 @@ impl Server {
     }
 }
 
-/// Counts the reads of a store.
+/// Counts the reads of a store, and checks that none starts while a value is lent.
 pub(crate) struct Counted<'a> {
     store: &'a dyn Store,
     pub(crate) reads: Cell<usize>,
+    is_lending: Cell<bool>,
 }
 
 impl<'a> Counted<'a> {
     pub(crate) fn new(store: &'a dyn Store) -> Self {
-        let reads = Cell::new(0);
-        Self { store, reads }
+        Self {
+            store,
+            reads: Cell::new(0),
+            is_lending: Cell::new(false),
+        }
+    }
+
+    fn count(&self) {
+        assert!(!self.is_lending.get(), "the row cache could deadlock");
+        self.reads.update(|reads| reads + 1);
     }
 }
 
 impl Store for Counted<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.reads.update(|reads| reads + 1);
+        self.count();
         self.store.get(key)
     }
 
+    fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
+        self.count();
+        self.is_lending.set(true);
+        let result = self.store.with_value(key, read);
+        self.is_lending.set(false);
+        result
+    }
+
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
-        self.reads.update(|reads| reads + 1);
+        self.count();
         let rows = self.store.scan(span, direction).enumerate();
         Box::new(rows.map(|(index, row)| {
             self.reads.update(|reads| reads + usize::from(index > 0));

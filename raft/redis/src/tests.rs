@@ -4,6 +4,7 @@ mod allocations;
 mod bad_input;
 mod budget;
 mod encodings;
+pub(crate) mod in_place;
 mod pages;
 mod release_0_3;
 mod sizes;

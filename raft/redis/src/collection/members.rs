@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Collection;
-use super::paging::{IN_ROW, entries_of, needs_row};
+use super::paging::{IN_ROW, SCORE_BYTES, entries_of, needs_row};
 use super::tree::{Passed, Tree};
 use crate::context::ROW_WORK;
 use crate::layout::{StackKey, put_sized, take_sized};
@@ -59,9 +59,33 @@ impl Collection {
         }
     }
 
+    /// Like `member`, for a sorted set. It allocates nothing.
+    pub(crate) fn encoded_score(
+        &self,
+        context: &Context<'_>,
+        name: &[u8],
+    ) -> Result<Option<[u8; SCORE_BYTES]>> {
+        // A long name stands before the score.
+        let score_of = |value: &[u8]| value.last_chunk().copied();
+        let found = if self.is_inline() {
+            context.charge(self.count)?;
+            self.inline.find(name).map(|(_, value)| score_of(value))
+        } else {
+            let key = self.lookup_key(MEMBERS, &key_of(name));
+            let found = context.with_row(&key, |row| (row.len(), score_of(row)))?;
+            context.charge_lookup(&key, found.map_or(0, |(bytes, _)| bytes))?;
+            found.map(|(_, score)| score)
+        };
+        match found {
+            Some(Some(score)) if !self.is_detached(context, name, &score)? => Ok(Some(score)),
+            Some(None) => Err(Error::Corrupt("score")),
+            _ => Ok(None),
+        }
+    }
+
     /// The value in the row of the member with this key.
     pub(super) fn member_row(&self, context: &Context<'_>, key: &[u8]) -> Result<Option<Bytes>> {
-        let mut found = context.get(&StackKey::join(&[&self.prefix, &[MEMBERS], key]))?;
+        let mut found = context.get(&self.lookup_key(MEMBERS, key))?;
         let is_long = key.len() > HASH_BYTES + NAME_BYTES_MAX;
         if let Some(value) = found.as_mut().filter(|_| is_long) {
             take_sized(value)?;
@@ -372,7 +396,7 @@ impl Collection {
 /// What follows the table in the key of a member's row. It is also the key of its entry.
 #[inline]
 pub(crate) fn key_of(name: &[u8]) -> StackKey {
-    StackKey::join(&[&hash_bytes(hash_of(name)), &short_name(name)])
+    StackKey::of_two(&hash_bytes(hash_of(name)), &short_name(name))
 }
 
 /// The 48 bits by which members are ordered.
@@ -387,13 +411,17 @@ pub(crate) fn hash_bytes(hash: u64) -> [u8; HASH_BYTES] {
 }
 
 /// A name as it appears in a key: itself, or its start and its SHA-256.
+#[inline]
 pub(crate) fn short_name(name: &[u8]) -> Cow<'_, [u8]> {
     if name.len() <= NAME_BYTES_MAX {
         return name.into();
     }
-    [&name[..NAME_BYTES_MAX], &Sha256::digest(name)]
-        .concat()
-        .into()
+    shortened(name).into()
+}
+
+#[cold]
+fn shortened(name: &[u8]) -> Vec<u8> {
+    [&name[..NAME_BYTES_MAX], &Sha256::digest(name)].concat()
 }
 
 /// The value of a row whose key ends with `short_name(name)`.

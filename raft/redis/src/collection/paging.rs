@@ -10,7 +10,9 @@ use kelp_seams::mutant;
 use super::Collection;
 use super::members::{HASH_BYTES, MEMBERS, NAME_BYTES_MAX, hash_bytes, hash_of, short_name};
 use super::tree::{Cursor, Entry, Passed, Tree};
-use crate::layout::{join, put_sized, put_varint, take_sized, take_varint};
+use crate::layout::{
+    StackKey, copied, join, put_sized, put_varint, take_sized, take_slice, take_varint,
+};
 use crate::{Context, Direction, Error, Kind, Result, Row};
 
 /// The value of an entry whose member also has a row, which holds the real value.
@@ -24,7 +26,7 @@ const MOVES_PER_NEW_MEMBER: u64 = 8;
 /// A set moves none once its request has used this part of the budget: all of them would exceed it.
 const SHED_BUDGET_DIVISOR: u64 = 8;
 /// The bytes of a score at the start of a sorted set's keys.
-const SCORE_BYTES: usize = 8;
+pub(super) const SCORE_BYTES: usize = 8;
 
 const BAD_ENTRY: Error = Error::Corrupt("entry of a page");
 
@@ -39,7 +41,8 @@ pub(crate) struct Paging {
 }
 
 impl Paging {
-    pub(super) fn new(prefix: Bytes) -> Self {
+    #[inline]
+    pub(super) fn new(prefix: StackKey) -> Self {
         Self {
             tree: Tree::new(prefix),
             rows_from: None,
@@ -47,18 +50,15 @@ impl Paging {
         }
     }
 
-    pub(super) fn decode(prefix: Bytes, mut bytes: Bytes) -> Result<Self> {
-        let maintained_at = take_varint(&mut bytes)?;
-        let rows_from = match bytes.try_get_u8()? {
+    /// Takes its state from the result of `encode_into`.
+    pub(super) fn read(&mut self, mut bytes: &[u8]) -> Result<()> {
+        self.maintained_at = take_varint(&mut bytes)?;
+        self.rows_from = match bytes.try_get_u8()? {
             0 => None,
-            1 => Some(take_sized(&mut bytes)?),
+            1 => Some(copied(take_slice(&mut bytes)?)),
             _ => return Err(Error::Corrupt("collection")),
         };
-        Ok(Self {
-            tree: Tree::decode(prefix, bytes)?,
-            rows_from,
-            maintained_at,
-        })
+        self.tree.read(bytes)
     }
 
     /// A little more than `encode_into` appends.
@@ -168,6 +168,7 @@ impl Collection {
     }
 
     /// Whether the row of a member with this value is left over from a detached page of a sorted set.
+    #[inline]
     pub(super) fn is_detached(
         &self,
         context: &Context<'_>,

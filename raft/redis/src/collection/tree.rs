@@ -15,11 +15,11 @@ mod tests;
 
 use bytes::Bytes;
 
-use crate::layout::{StackKey, put_varint, take_varint};
+use crate::layout::{StackKey, copied, put_varint, take_varint};
 use crate::{Context, Result};
 pub(crate) use cursor::{Cursor, Passed, ROW_KEY_BYTES};
 pub(crate) use page::Entry;
-use page::{BAD_PAGE, Page, encode_number};
+use page::{BAD_PAGE, Page, PageRef, encode_number};
 pub(crate) use search::Finger;
 
 /// The table of the pages.
@@ -37,7 +37,7 @@ pub(crate) const PAGES: u8 = 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Tree {
     /// Of the collection's rows.
-    prefix: Bytes,
+    prefix: StackKey,
     root: Page,
     count: u64,
     /// The highest page number that was used. The first is 1.
@@ -47,7 +47,8 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    pub(crate) fn new(prefix: Bytes) -> Self {
+    #[inline]
+    pub(crate) fn new(prefix: StackKey) -> Self {
         Self {
             prefix,
             root: Page::empty_leaf(),
@@ -57,14 +58,13 @@ impl Tree {
         }
     }
 
-    pub(crate) fn decode(prefix: Bytes, mut bytes: Bytes) -> Result<Self> {
-        Ok(Self {
-            prefix,
-            count: take_varint(&mut bytes)?,
-            last_number: take_varint(&mut bytes)?,
-            detached: take_varint(&mut bytes)?,
-            root: Page::decode(bytes)?,
-        })
+    /// Takes its state from the result of `encode_into`.
+    pub(crate) fn read(&mut self, mut bytes: &[u8]) -> Result<()> {
+        self.count = take_varint(&mut bytes)?;
+        self.last_number = take_varint(&mut bytes)?;
+        self.detached = take_varint(&mut bytes)?;
+        self.root = Page::decode(copied(bytes))?;
+        Ok(())
     }
 
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
@@ -83,42 +83,62 @@ impl Tree {
         self.count
     }
 
-    /// A copy of the value of `key`. It would otherwise keep its page in memory.
+    /// A copy of the value of `key`.
     pub(crate) fn get(&self, context: &Context<'_>, key: &[u8]) -> Result<Option<Bytes>> {
-        let mut page = &self.root;
-        let mut below;
-        while !page.is_leaf() {
-            below = self.child(context, page, page.link_index(key)?)?;
-            page = &below;
-        }
-        match page.search(key)? {
-            (index, true) => Ok(Some(Bytes::copy_from_slice(page.entry(index)?.1))),
-            (_, false) => Ok(None),
-        }
+        let mut value = None;
+        self.descend(context, &mut |page| {
+            if !page.is_leaf() {
+                return Ok(Some(page.link(page.link_index(key)?)?.number));
+            }
+            if let (index, true) = page.search(key)? {
+                value = Some(copied(page.entry(index)?.1));
+            }
+            Ok(None)
+        })?;
+        Ok(value)
     }
 
     /// The number of keys below `key`.
     pub(crate) fn rank(&self, context: &Context<'_>, key: &[u8]) -> Result<u64> {
-        let (mut page, mut rank) = (&self.root, 0);
-        let mut below;
-        while !page.is_leaf() {
-            let index = page.link_index(key)?;
-            rank += page.count_before(index)?;
-            below = self.child(context, page, index)?;
-            page = &below;
+        let (mut rank, mut count) = (0_u64, self.count);
+        self.descend(context, &mut |page| {
+            if page.is_leaf() {
+                rank = rank.saturating_add(page.search(key)?.0 as u64);
+                return Ok(None);
+            }
+            let (index, end) = (page.link_index(key)?, page.entry_count());
+            let before = if index <= end / 2 {
+                page.count_below(0..index)?
+            } else {
+                count
+                    .checked_sub(page.count_below(index..end)?)
+                    .ok_or(BAD_PAGE)?
+            };
+            let link = page.link(index)?;
+            (rank, count) = (rank.saturating_add(before), link.count);
+            Ok(Some(link.number))
+        })?;
+        Ok(rank)
+    }
+
+    /// Lends `step` the root, and then each child whose number it returns.
+    fn descend(
+        &self,
+        context: &Context<'_>,
+        step: &mut dyn FnMut(PageRef<'_>) -> Result<Option<u64>>,
+    ) -> Result<()> {
+        let (mut next, mut level) = (step(self.root.borrowed())?, self.root.level());
+        while let Some(number) = next {
+            next = with_child(context, &self.key_of(number), level, &mut *step)?;
+            level -= 1;
         }
-        Ok(rank + page.search(key)?.0 as u64)
+        Ok(())
     }
 
     /// The page that the link at `index` leads to.
     fn child(&self, context: &Context<'_>, parent: &Page, index: usize) -> Result<Page> {
         let key = self.key_of(parent.link(index)?.number);
-        let page = Page::decode(context.get_page(&key)?.ok_or(BAD_PAGE)?)?;
-        // The levels also end a cycle of links.
-        if Some(page.level()) != parent.level().checked_sub(1) || page.entry_count() == 0 {
-            return Err(BAD_PAGE);
-        }
-        Ok(page)
+        Page::decode_child(context.get_page(&key)?.ok_or(BAD_PAGE)?, parent.level())
     }
 
     fn new_number(&mut self) -> Result<u64> {
@@ -127,11 +147,26 @@ impl Tree {
     }
 
     fn delete_page(&self, context: &mut Context<'_>, number: u64) -> Result<()> {
-        context.delete(Bytes::copy_from_slice(&self.key_of(number)))
+        context.delete(copied(&self.key_of(number)))
     }
 
     #[inline]
     fn key_of(&self, number: u64) -> StackKey {
-        StackKey::join(&[&self.prefix, &[PAGES], &encode_number(number)])
+        self.prefix.of_row(PAGES, &encode_number(number))
     }
+}
+
+/// Like [`Tree::child`], but lends the page with this key to `read`, which must not read another.
+#[inline]
+fn with_child<T>(
+    context: &Context<'_>,
+    key: &[u8],
+    parent_level: u8,
+    mut read: impl FnMut(PageRef<'_>) -> Result<T>,
+) -> Result<T> {
+    let found = context.with_row(key, |row| {
+        context.charge_page(key.len() + row.len())?;
+        read(Page::decode_child(row, parent_level)?)
+    })?;
+    found.unwrap_or(Err(BAD_PAGE))
 }

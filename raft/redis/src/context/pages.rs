@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::Context;
 use super::environment::INLINE_COUNT_MAX;
 use super::rows::{NEW_BYTE_WORK, POINT_WORK, WRITE_WORK};
-use crate::overlay::Key;
-use crate::{COSTS_FEATURES, Kind, Result};
+use crate::overlay::{Key, OpenRow, Patch};
+use crate::{COSTS_FEATURES, Error, Kind, Result};
 
 /// The work of searching or copying a page, besides its bytes.
 const PAGE_WORK: u64 = 128;
@@ -80,11 +80,46 @@ impl Context<'_> {
         Ok(page)
     }
 
-    /// Only the first write of a page in a sub-batch reaches the store.
+    /// Like `get_page`, for one that may be patched.
+    #[inline]
+    pub(crate) fn open_page(&self, key: &[u8]) -> Result<Option<OpenRow>> {
+        let page = self.overlay.open(self.store, key)?;
+        self.charge_page(key.len() + page.as_ref().map_or(0, |page| self.bytes_of(page).len()))?;
+        Ok(page)
+    }
+
+    #[inline]
+    pub(crate) fn bytes_of<'p>(&'p self, page: &'p OpenRow) -> &'p [u8] {
+        self.overlay.value_of(page)
+    }
+
     pub(crate) fn put_page(&mut self, key: &[u8], page: Bytes) -> Result<()> {
-        let (key_bytes, page_bytes) = (key.len(), page.len());
+        let page_bytes = page.len();
+        let replaced = self.overlay.set_key(Key::Borrowed(key), Some(page));
+        self.charge_page_write(key.len(), page_bytes, replaced)
+    }
+
+    /// Like `put_page` with the patched page.
+    pub(crate) fn patch_page(&mut self, key: &[u8], page: OpenRow, patch: Patch) -> Result<()> {
+        let page_bytes = self.bytes_of(&page).len();
+        // In a damaged tree, a new page can get the number of one that is open.
+        if !patch.fits(page_bytes) {
+            return Err(Error::Corrupt("page"));
+        }
+        let replaced = self.overlay.patch(key, page, patch);
+        self.charge_page_write(key.len(), page_bytes, replaced)
+    }
+
+    /// Only the first write of a page in a sub-batch reaches the store.
+    #[inline]
+    fn charge_page_write(
+        &mut self,
+        key_bytes: usize,
+        page_bytes: usize,
+        replaced_bytes: usize,
+    ) -> Result<()> {
         self.effects.has_written = true;
-        let added = match self.overlay.set_key(Key::Borrowed(key), Some(page)) {
+        let added = match replaced_bytes {
             0 => WRITE_WORK + NEW_BYTE_WORK * (key_bytes + page_bytes) as u64,
             replaced => NEW_BYTE_WORK * page_bytes.saturating_sub(replaced) as u64,
         };
@@ -94,6 +129,7 @@ impl Context<'_> {
     }
 
     /// Charges a search or a copy of a page.
+    #[inline]
     pub(crate) fn charge_page(&self, bytes: usize) -> Result<()> {
         self.charge(PAGE_WORK + bytes as u64 / BYTES_PER_WORK)
     }

@@ -6,7 +6,7 @@ use kelp_wire::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use super::Context;
 use crate::collection::Collection;
 use crate::expiry_index::{filing_time, row_value};
-use crate::layout::{StackKey, encode_record, expiry_key, prefix_span};
+use crate::layout::{Head, StackKey, encode_record, expiry_key, prefix_span};
 use crate::overlay::Key;
 use crate::segments::{RECORD_KIND, Segments, Text};
 use crate::stored::{Body, Stored};
@@ -30,10 +30,15 @@ impl Context<'_> {
     /// Like `lookup`, without reading segments. Use it to replace or remove a key of any type.
     pub(crate) fn lookup_stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {
         let found = self.lookup_purging(key, Purge::Lookup);
-        if self.is_reading {
-            crate::Lookups::count(matches!(found, Ok(Some(_))));
-        }
+        self.count_lookup(matches!(found, Ok(Some(_))));
         found
+    }
+
+    #[inline]
+    pub(crate) fn count_lookup(&self, is_hit: bool) {
+        if self.is_reading {
+            crate::Lookups::count(is_hit);
+        }
     }
 
     fn value_of(&self, key: &[u8], stored: Stored) -> Result<Value> {
@@ -123,7 +128,13 @@ impl Context<'_> {
         let mut record =
             encode_record(Kind::String, revision, deadline, &segments.encode()).to_vec();
         record[0] = RECORD_KIND;
-        self.put_record(key, old.as_ref(), Kind::String, record.into(), deadline)
+        self.put_record(
+            key,
+            old.as_ref().map(Head::from),
+            Kind::String,
+            record.into(),
+            deadline,
+        )
     }
 
     /// Counts bytes that a command holds without having read them from a row.
@@ -169,14 +180,14 @@ impl Context<'_> {
         deadline: Option<Deadline>,
     ) -> Result<()> {
         let record = encode_record(kind, self.environment.revision, deadline, body);
-        self.put_record(key, old, kind, record, deadline)
+        self.put_record(key, old.map(Head::from), kind, record, deadline)
     }
 
     /// Like `write_record`, for a record that is encoded.
     pub(crate) fn put_record(
         &mut self,
         key: &[u8],
-        old: Option<&Value>,
+        old: Option<Head>,
         kind: Kind,
         record: Bytes,
         deadline: Option<Deadline>,

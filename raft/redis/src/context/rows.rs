@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Context;
+use crate::layout::copied;
 use crate::overlay::Key;
 use crate::sink::Sink;
 use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, SIZES_FEATURES, Span};
@@ -33,16 +34,34 @@ impl<'a> Context<'a> {
             Some(value) => value.cloned(),
             None => self.store.get(key)?.map(|value| self.share_or_copy(value)),
         };
-        let bytes = value.as_ref().map_or(0, Bytes::len);
-        self.charge(POINT_WORK + (key.len() + bytes) as u64)?;
-        self.held.add_read(bytes)?;
+        self.charge_lookup(key, value.as_ref().map_or(0, Bytes::len))?;
         Ok(value)
+    }
+
+    /// Lends a row to `read`, which must not read another. The caller charges it.
+    #[inline]
+    pub(crate) fn with_row<T>(
+        &self,
+        key: &[u8],
+        mut read: impl FnMut(&[u8]) -> T,
+    ) -> Result<Option<T>> {
+        let mut found = None;
+        self.overlay
+            .with_value(self.store, key, &mut |row| found = Some(read(row)))?;
+        Ok(found)
+    }
+
+    /// Charges a point read that has found a value of this length.
+    #[inline]
+    pub(crate) fn charge_lookup(&self, key: &[u8], value_bytes: usize) -> Result<()> {
+        self.charge(POINT_WORK + (key.len() + value_bytes) as u64)?;
+        self.held.add_read(value_bytes)
     }
 
     fn share_or_copy(&self, value: Bytes) -> Bytes {
         if value.len() < SHARED_VALUE_BYTES_MIN {
             if self.shared_count.get() == SHARED_READS_MAX {
-                return Bytes::copy_from_slice(&value);
+                return copied(&value);
             }
             self.shared_count.update(|count| count + 1);
         }
@@ -139,7 +158,7 @@ impl<'a> Context<'a> {
     /// Writes a row. A short value that shares its buffer, with the request or the store, is copied.
     pub(crate) fn put(&mut self, key: Bytes, mut value: Bytes) -> Result<()> {
         if value.len() < SHARED_VALUE_BYTES_MIN && !value.is_unique() {
-            value = Bytes::copy_from_slice(&value);
+            value = copied(&value);
         }
         self.set(Key::Owned(key), Some(value))
     }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::Span;
+use crate::layout::copied;
 
 /// An unused entry of the index.
 const FREE: usize = usize::MAX;
@@ -44,6 +45,8 @@ pub(super) struct Point {
     pub(super) value: Option<Bytes>,
     /// The number of the request that wrote it.
     pub(super) request: u64,
+    /// Whether that request has only patched it, so that its undo still needs this value.
+    pub(super) is_patched: bool,
 }
 
 impl Points {
@@ -56,18 +59,24 @@ impl Points {
         self.slots.is_empty()
     }
 
+    /// The point of `key`, with its position.
     #[inline]
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Point> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<(usize, &Point)> {
         if self.is_empty() {
             return None;
         }
         let position = self.index[self.find(key, hash_of(key))];
-        self.slots.get(position)?.point.as_ref()
+        Some((position, self.slots.get(position)?.point.as_ref()?))
     }
 
     pub(super) fn at(&self, position: usize) -> (&Bytes, Option<&Point>) {
         let slot = &self.slots[position];
         (&slot.key, slot.point.as_ref())
+    }
+
+    pub(super) fn at_mut(&mut self, position: usize) -> (&Bytes, Option<&mut Point>) {
+        let slot = &mut self.slots[position];
+        (&slot.key, slot.point.as_mut())
     }
 
     /// The position of `key`, which gets one if it is new.
@@ -81,7 +90,7 @@ impl Points {
             self.index[at] = self.len();
             let key = match key {
                 Key::Owned(key) => key,
-                Key::Borrowed(key) => Bytes::copy_from_slice(key),
+                Key::Borrowed(key) => copied(key),
             };
             let point = None;
             self.slots.push(Slot { key, hash, point });
@@ -90,14 +99,13 @@ impl Points {
     }
 
     /// Sets the point at a position, and returns the old one.
+    #[inline]
     pub(super) fn replace(&mut self, position: usize, point: Option<Point>) -> Option<Point> {
         let slot = &mut self.slots[position];
-        if let Some(order) = self.order.get_mut() {
-            match (&slot.point, &point) {
-                (None, Some(_)) => drop(order.insert(slot.key.clone(), position)),
-                (Some(_), None) => drop(order.remove(&slot.key)),
-                _ => {}
-            }
+        if let Some(order) = self.order.get_mut()
+            && slot.point.is_some() != point.is_some()
+        {
+            set_position(order, &slot.key, point.is_some().then_some(position));
         }
         std::mem::replace(&mut slot.point, point)
     }
@@ -122,12 +130,10 @@ impl Points {
         found.map(|(_, position)| *position)
     }
 
-    /// Each key with its value, in key order.
-    pub(super) fn into_sorted(self) -> Vec<(Bytes, Option<Bytes>)> {
+    /// Each key with its value, in the order of the first writes.
+    pub(super) fn into_writes(self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
         let write = |slot: Slot| Some((slot.key, slot.point?.value));
-        let mut writes: Vec<_> = self.slots.into_iter().filter_map(write).collect();
-        writes.sort_unstable_by(|(one, _), (other, _)| one[..].cmp(&other[..]));
-        writes
+        self.slots.into_iter().filter_map(write)
     }
 
     /// The entry of the index that has `key`, or else the free one for it.
@@ -142,6 +148,7 @@ impl Points {
         at
     }
 
+    #[cold]
     fn grow(&mut self) {
         let length = INDEX_LENGTH_MIN.max(2 * self.index.len());
         self.slots.reserve_exact(length / 2 - self.len());
@@ -170,6 +177,14 @@ impl Key<'_> {
             Self::Borrowed(key) => key,
         }
     }
+}
+
+#[inline(never)]
+fn set_position(order: &mut BTreeMap<Bytes, usize>, key: &Bytes, position: Option<usize>) {
+    match position {
+        Some(position) => order.insert(key.clone(), position),
+        None => order.remove(key),
+    };
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "any bits of a hash do")]

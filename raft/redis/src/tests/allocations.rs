@@ -25,8 +25,8 @@ fn a_read_allocates_nothing_for_a_row() {
     let server = server();
     let limits = [
         ("get s7", 0),
-        ("hget h f7", 3),
-        ("lrange l 0 9", 4),
+        ("hget h f7", 1),
+        ("lrange l 0 9", 3),
         ("lrange l 0 99", 6),
         // The reply to an entry is two arrays.
         ("xrange x - + count 100", 221),

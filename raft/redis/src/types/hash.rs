@@ -16,7 +16,7 @@ use crate::number::long_double::LongDouble;
 use crate::number::parse_integer;
 use crate::table::commands;
 use crate::{Context, Error, Kind, Reply, Result};
-pub(crate) use deadlines::{Purge, purge, schedule_expiry};
+pub(crate) use deadlines::{Purge, has_due_field, purge, schedule_expiry};
 use fields::{Field, Hash};
 
 commands! {
@@ -98,14 +98,14 @@ pub(crate) fn fill(
     collection: &mut Collection,
     items: Vec<Item>,
 ) -> Result<()> {
-    let mut hash = Hash::new(collection.clone())?;
+    let mut hash = Hash::new(collection.clone().into())?;
     hash.collection.announced_count = items.len();
     for (name, value, date) in items {
         let old = hash.get(context, &name)?;
         hash.put(context, &name, old.as_ref(), &Field { value, date })?;
     }
     hash.update_header(context)?;
-    *collection = hash.collection;
+    *collection = *hash.collection;
     Ok(())
 }
 

@@ -74,7 +74,7 @@ pub(crate) fn read_range(
     collection: &Collection,
     indexes: std::ops::Range<u64>,
 ) -> Result<Vec<Bytes>> {
-    List::new(collection.clone())?.read(context, indexes)
+    List::new(collection.clone().into())?.read(context, indexes)
 }
 
 /// Adds elements to an empty list. The caller saves it.
@@ -83,15 +83,15 @@ pub(crate) fn fill(
     collection: &mut Collection,
     items: Vec<Bytes>,
 ) -> Result<()> {
-    let mut list = List::new(collection.clone())?;
+    let mut list = List::new(collection.clone().into())?;
     list.push(context, End::Tail, items)?;
-    *collection = list.into_collection();
+    *collection = *list.into_collection();
     Ok(())
 }
 
 /// Reads the elements that a pop may take first, so that they are cached.
 pub(crate) fn fetch_ends(context: &Context<'_>, collection: Collection, pop: Pop) -> Result<()> {
-    let list = List::new(collection)?;
+    let list = List::new(collection.into())?;
     let ends: &[End] = match pop {
         Pop::ListHead => &[End::Head],
         Pop::ListTail => &[End::Tail],

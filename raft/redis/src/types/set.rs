@@ -144,7 +144,7 @@ fn sscan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     cursor::scan(context, arguments, Kind::Set, |_| Ok(None))
 }
 
-fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Collection> {
+fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Box<Collection>> {
     Collection::open_or_new(context, key, Kind::Set)
 }
 

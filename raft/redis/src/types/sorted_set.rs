@@ -99,7 +99,7 @@ pub(crate) type Item = (Bytes, f64);
 
 /// All members in ascending order.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
-    let set = SortedSet::new(collection.clone())?;
+    let set = SortedSet::new(collection.clone().into())?;
     set.require_reads(context, u64::MAX)?;
     set.read(context, position::ALL, Forward, u64::MAX)
 }

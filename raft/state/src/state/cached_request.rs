@@ -245,6 +245,13 @@ impl Store for CachedStore<'_> {
         }
     }
 
+    fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if self.view.with_cached_value(key, read) {
+            return Ok(());
+        }
+        Err(self.fail(NotCached::MayBlock))
+    }
+
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
         let rows = self.range(span, direction);
         Box::new(rows.filter_map(|row| match row {

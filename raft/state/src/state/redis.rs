@@ -12,7 +12,7 @@ use kelp_redis::{
     Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
     Span, Store,
 };
-use kelp_storage::{Cached, ReadView, StorageError};
+use kelp_storage::{Cached, ConsecutiveKeys, ReadView, StorageError};
 
 use super::{StateError, StateView};
 use crate::features::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
@@ -270,6 +270,17 @@ impl<'a, S> EngineStore<'a, S> {
         self.failure.take().map_or(Ok(()), Err)
     }
 
+    /// Like `get`, for a reader that may block. `previous` must be used only for this view.
+    pub(crate) fn get_following(
+        &self,
+        key: &[u8],
+        previous: &mut ConsecutiveKeys,
+    ) -> kelp_redis::Result<Option<Bytes>> {
+        self.view
+            .get_following(key, previous)
+            .map_err(|error| self.fail(error))
+    }
+
     fn scan_engine(&self, span: Span, direction: Direction) -> Rows<'_> {
         #[cfg(test)]
         ENGINE_SCAN_COUNT.set(ENGINE_SCAN_COUNT.get() + 1);
@@ -299,6 +310,19 @@ impl<S: Borrow<ScanCache>> Store for EngineStore<'_, S> {
             };
         }
         self.view.get(key).map_err(|error| self.fail(error))
+    }
+
+    fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> kelp_redis::Result<()> {
+        if self.is_cached_only {
+            return self
+                .view
+                .with_cached_value(key, read)
+                .then_some(())
+                .ok_or(Error::Store);
+        }
+        self.view
+            .with_value(key, read)
+            .map_err(|error| self.fail(error))
     }
 
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {

@@ -1,12 +1,21 @@
 //! Changes of a tree. Each descends to one page, edits it, and then updates the pages above it.
+//!
+//! Most edits rebuild one leaf, and patch one count in each page above it (docs/adr/0084).
+
+mod leaf;
+#[cfg(test)]
+mod oracle;
 
 use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::page::{BAD_PAGE, Link, Page};
-use super::{Entry, Tree};
+use super::page::{BAD_PAGE, Link, Page, PageRef, encode_number};
+use super::{Entry, Tree, with_child};
+use crate::layout::copied;
+use crate::overlay::{OpenRow, Patch};
 use crate::{Context, Result, Row};
+use leaf::edit_leaf;
 
 /// One change, which goes to one page.
 enum Edit<'a> {
@@ -40,6 +49,15 @@ struct Report {
 struct Removed {
     entries: Vec<Row>,
     page_numbers: Vec<u64>,
+}
+
+/// What an edit makes of a page.
+enum Edited {
+    Unchanged,
+    /// Only the count of one link changes, and the page needs no split.
+    Recounted(Patch),
+    /// The new page, of any size.
+    Rebuilt(Page),
 }
 
 /// A page that was too large, as two.
@@ -125,14 +143,45 @@ impl Tree {
         Ok(all.entries)
     }
 
-    fn edit(&mut self, context: &mut Context<'_>, edit: Edit<'_>) -> Result<Report> {
-        let (root, mut report) = (self.root.clone(), Report::default());
-        let Some(mut root) = self.edit_page(context, &root, edit, true, &mut report)? else {
-            return Ok(report);
+    fn edit(&mut self, context: &mut Context<'_>, mut edit: Edit<'_>) -> Result<Report> {
+        #[cfg(test)]
+        if crate::tests::in_place::is_oracle() {
+            return self.edit_by_copying(context, edit);
+        }
+        let mut report = Report::default();
+        let edited = if self.root.is_leaf() {
+            edit_leaf(
+                self.root.borrowed(),
+                &edit,
+                true,
+                context.page_bytes_max(),
+                &mut report,
+            )?
+            .map_or(Edited::Unchanged, Edited::Rebuilt)
+        } else {
+            self.edit_inner(context, None, &mut edit, true, &mut report)?
         };
-        context.charge_page(root.bytes().len())?;
+        match edited {
+            Edited::Unchanged => return Ok(report),
+            Edited::Recounted(patch) => {
+                context.charge_page(self.root.len())?;
+                self.root.apply(patch)?;
+            }
+            Edited::Rebuilt(root) => self.replace_root(context, root, &report)?,
+        }
         self.count = (self.count.checked_add_signed(report.growth)).ok_or(BAD_PAGE)?;
-        if let Some(halves) = split(context, &root, &report)? {
+        Ok(report)
+    }
+
+    /// Adds a level if the new root is too large, and removes those that have only one link.
+    fn replace_root(
+        &mut self,
+        context: &mut Context<'_>,
+        mut root: Page,
+        report: &Report,
+    ) -> Result<()> {
+        context.charge_page(root.len())?;
+        if let Some(halves) = split(context, &root, report)? {
             let number = self.new_number()?;
             let [left, right] = self.write_halves(context, number, halves.left, halves.right)?;
             let level = root.level().checked_add(1).ok_or(BAD_PAGE)?;
@@ -150,58 +199,106 @@ impl Tree {
             0 => Page::empty_leaf(),
             _ => root,
         };
-        Ok(report)
+        Ok(())
     }
 
-    /// The page after the edit, of any size, unless it stays as it is.
-    /// `is_last` says that no page of its level has higher keys.
-    fn edit_page(
+    /// Edits the pages below an inner page, which is the root if `row` is `None`. The caller writes
+    /// the result. `is_last` says that no page of its level has higher keys.
+    fn edit_inner(
         &mut self,
         context: &mut Context<'_>,
-        page: &Page,
-        mut edit: Edit<'_>,
+        row: Option<&OpenRow>,
+        edit: &mut Edit<'_>,
         is_last: bool,
         report: &mut Report,
-    ) -> Result<Option<Page>> {
-        if page.is_leaf() {
-            return edit_leaf(page, &edit, is_last, context.page_bytes_max(), report);
-        }
-        if let Edit::DetachRanks(ranks) = &edit
+    ) -> Result<Edited> {
+        let page = Page::decode(self.bytes_of(context, row))?;
+        if let Edit::DetachRanks(ranks) = edit
             && let Some(page) = detach_links(page, ranks, report)?
         {
-            return Ok(Some(page));
+            return Ok(Edited::Rebuilt(page));
         }
-        // A merge could pull the next page of the range in, whose entries would then go one by one.
-        let may_merge = !matches!(edit, Edit::DetachRanks(_));
-        let index = edit.narrow(page)?;
-        let old = self.child(context, page, index)?;
+        let (index, bytes_max) = (edit.narrow(page)?, context.page_bytes_max());
+        let (link, offset) = page.link_with_offset(index)?;
         let is_last = is_last && index + 1 == page.entry_count();
-        let Some(new) = self.edit_page(context, &old, edit, is_last, report)? else {
-            return Ok(None);
+        // A half of an earlier split can still be too large.
+        let (level, is_too_large) = (page.level(), needs_split(page, bytes_max));
+        let (key, mut old_bytes) = (self.key_of(link.number), 0);
+        let rebuilt = if level == 1 {
+            with_child(context, &key, level, |leaf| {
+                old_bytes = leaf.len();
+                edit_leaf(leaf, edit, is_last, bytes_max, report)
+            })?
+        } else {
+            let child = context.open_page(&key)?.ok_or(BAD_PAGE)?;
+            old_bytes = Page::decode_child(context.bytes_of(&child), level)?.len();
+            match self.edit_inner(context, Some(&child), edit, is_last, report)? {
+                Edited::Unchanged => None,
+                Edited::Recounted(patch) => {
+                    context.patch_page(&key, child, patch).map(|()| None)?
+                }
+                Edited::Rebuilt(new) => Some(new),
+            }
         };
-        let mut link = page.link(index)?;
-        link.count = (link.count.checked_add_signed(report.growth)).ok_or(BAD_PAGE)?;
+        let count = (link.count.checked_add_signed(report.growth)).ok_or(BAD_PAGE)?;
+        if let Some(new) = rebuilt {
+            // A merge could pull the next page of the range in, whose entries would then go one by one.
+            let is_small =
+                new.len() < old_bytes.min(bytes_max / 4) && !matches!(edit, Edit::DetachRanks(_));
+            if (is_small || new.entry_count() == 0 || needs_split(new.borrowed(), bytes_max))
+                && let page = self.copy_of(context, row)?
+                && let Some(page) = self.rebalance(context, &page, index, &new, report)?
+            {
+                return Ok(Edited::Rebuilt(page));
+            }
+            context.put_page(&key, new.into_bytes())?;
+        }
+        let patch = Patch {
+            offset,
+            bytes: encode_number(count),
+        };
+        if report.growth == 0 {
+            Ok(Edited::Unchanged)
+        } else if is_too_large {
+            let mut page = self.copy_of(context, row)?;
+            page.apply(patch).map(|()| Edited::Rebuilt(page))
+        } else {
+            Ok(Edited::Recounted(patch))
+        }
+    }
+
+    #[inline]
+    fn bytes_of<'p>(&'p self, context: &'p Context<'_>, row: Option<&'p OpenRow>) -> &'p [u8] {
+        row.map_or(self.root.bytes(), |row| context.bytes_of(row))
+    }
+
+    fn copy_of(&self, context: &Context<'_>, row: Option<&OpenRow>) -> Result<Page> {
+        Page::decode(copied(self.bytes_of(context, row)))
+    }
+
+    /// Deletes, splits or merges `new`, the page of the link at `index`, and returns the parent after
+    /// that. `None` if it is small and fits no neighbour.
+    #[cold]
+    fn rebalance(
+        &mut self,
+        context: &mut Context<'_>,
+        parent: &Page,
+        index: usize,
+        new: &Page,
+        report: &Report,
+    ) -> Result<Option<Page>> {
+        let number = parent.link(index)?.number;
         if new.entry_count() == 0 {
-            self.delete_page(context, link.number)?;
-            return page.spliced(index..index + 1, &[]).map(Some);
+            self.delete_page(context, number)?;
+            return parent.spliced(index..index + 1, &[]).map(Some);
         }
-        if let Some(halves) = split(context, &new, report)? {
-            let [left, right] =
-                self.write_halves(context, link.number, halves.left, halves.right)?;
-            let left = (page.entry(index)?.0, &left.encode()[..]);
-            let links = [left, (&halves.separator, &right.encode())];
-            return page.spliced(index..index + 1, &links).map(Some);
-        }
-        if may_merge
-            && new.bytes().len() < old.bytes().len().min(context.page_bytes_max() / 4)
-            && let Some(page) = self.merge(context, page, index, &new)?
-        {
-            return Ok(Some(page));
-        }
-        context.put_page(&self.key_of(link.number), new.into_bytes())?;
-        (report.growth != 0)
-            .then(|| page.with_link(index, link))
-            .transpose()
+        let Some(halves) = split(context, new, report)? else {
+            return self.merge(context, parent, index, new);
+        };
+        let [left, right] = self.write_halves(context, number, halves.left, halves.right)?;
+        let left = (parent.entry(index)?.0, &left.encode()[..]);
+        let links = [left, (&halves.separator, &right.encode())];
+        parent.spliced(index..index + 1, &links).map(Some)
     }
 
     fn write_halves(
@@ -219,7 +316,7 @@ impl Tree {
     }
 
     fn write(&self, context: &mut Context<'_>, number: u64, page: Page) -> Result<Link> {
-        let count = page.count_before(page.entry_count())?;
+        let count = page.count_below(0..page.entry_count())?;
         context.put_page(&self.key_of(number), page.into_bytes())?;
         Ok(Link { number, count })
     }
@@ -261,7 +358,7 @@ impl Tree {
 
 impl Edit<'_> {
     /// Chooses a link of an inner page, and keeps the part of the edit that belongs below it.
-    fn narrow(&mut self, page: &Page) -> Result<usize> {
+    fn narrow(&mut self, page: PageRef<'_>) -> Result<usize> {
         match self {
             Self::Put(entries) => {
                 let index = page.link_index(entries[0].0)?;
@@ -288,86 +385,12 @@ impl Edit<'_> {
     }
 }
 
-fn edit_leaf(
-    leaf: &Page,
-    edit: &Edit<'_>,
-    is_last: bool,
-    bytes_max: usize,
-    report: &mut Report,
-) -> Result<Option<Page>> {
-    let indexes = match edit {
-        Edit::Put(entries) => return put_into_leaf(leaf, entries, is_last, bytes_max, report),
-        Edit::Insert(rank, entries) => {
-            let index = usize::try_from(*rank).map_err(|_| BAD_PAGE)?;
-            let (mut count, mut bytes) = (1, leaf.bytes().len() + Page::bytes_of(entries[0]));
-            while count < entries.len() && bytes <= bytes_max {
-                bytes += Page::bytes_of(entries[count]);
-                count += 1;
-            }
-            (report.used_count, report.growth) = (count, (count as u64).cast_signed());
-            report.has_appended = is_last && index == leaf.entry_count();
-            return leaf.spliced(index..index, &entries[..count]).map(Some);
-        }
-        Edit::Remove(key) => match leaf.search(key)? {
-            (index, true) => {
-                report.old_value = Some(leaf.value(index)?);
-                index..index + 1
-            }
-            (_, false) => return Err(BAD_PAGE),
-        },
-        Edit::RemoveRanks(ranks) | Edit::DetachRanks(ranks) => {
-            let count = leaf.entry_count();
-            let index = |rank: u64| usize::try_from(rank).map_or(count, |rank| rank.min(count));
-            index(ranks.start)..index(ranks.end)
-        }
-    };
-    if indexes.is_empty() {
-        return Err(BAD_PAGE);
-    }
-    if matches!(edit, Edit::DetachRanks(_)) {
-        for index in indexes.clone() {
-            report.removed.entries.push(leaf.row(index)?);
-        }
-    }
-    report.growth = -(indexes.len() as u64).cast_signed();
-    leaf.spliced(indexes, &[]).map(Some)
-}
-
-/// Uses the first entry, and more until the leaf is too large.
-fn put_into_leaf(
-    leaf: &Page,
-    entries: &[Entry<'_>],
-    is_last: bool,
-    bytes_max: usize,
-    report: &mut Report,
-) -> Result<Option<Page>> {
-    let mut changed: Option<Page> = None;
-    while let rest @ [first, ..] = &entries[report.used_count..] {
-        let page = changed.as_ref().unwrap_or(leaf);
-        if changed.is_some() && page.bytes().len() > bytes_max {
-            break;
-        }
-        let (index, exists) = page.search(first.0)?;
-        // Entries behind the last one need no search.
-        let is_behind = index == page.entry_count();
-        let (mut count, mut bytes) = (1, page.bytes().len() + Page::bytes_of(*first));
-        while is_behind && count < rest.len() && bytes <= bytes_max {
-            bytes += Page::bytes_of(rest[count]);
-            count += 1;
-        }
-        report.used_count += count;
-        if exists && *report.old_value.insert(page.value(index)?) == *first.1 {
-            continue;
-        }
-        report.growth += (count as u64).cast_signed() - i64::from(exists);
-        report.has_appended = is_last && is_behind;
-        changed = Some(page.spliced(index..index + usize::from(exists), &rest[..count])?);
-    }
-    Ok(changed)
-}
-
 /// The inner page without the links whose entries all have `ranks`, if the first rank starts one.
-fn detach_links(page: &Page, ranks: &Range<u64>, report: &mut Report) -> Result<Option<Page>> {
+fn detach_links(
+    page: PageRef<'_>,
+    ranks: &Range<u64>,
+    report: &mut Report,
+) -> Result<Option<Page>> {
     let (first, 0) = page.link_index_at(ranks.start)? else {
         return Ok(None);
     };
@@ -385,13 +408,22 @@ fn detach_links(page: &Page, ranks: &Range<u64>, report: &mut Report) -> Result<
         .transpose()
 }
 
+#[inline]
+fn needs_split(page: PageRef<'_>, bytes_max: usize) -> bool {
+    page.len() > bytes_max && page.entry_count() >= 2 * entry_count_min(page)
+}
+
+/// With two links in each inner page, long keys cannot make the tree a chain.
+fn entry_count_min(page: PageRef<'_>) -> usize {
+    if page.is_leaf() { 1 } else { 2 }
+}
+
 /// Divides a page that is too large. A tree that grows at its end leaves full pages behind.
 fn split(context: &Context<'_>, page: &Page, report: &Report) -> Result<Option<Halves>> {
-    // With two links in each inner page, long keys cannot make the tree a chain.
-    let (count, count_min) = (page.entry_count(), if page.is_leaf() { 1 } else { 2 });
-    if page.bytes().len() <= context.page_bytes_max() || count < 2 * count_min {
+    if !needs_split(page.borrowed(), context.page_bytes_max()) {
         return Ok(None);
     }
+    let (count, count_min) = (page.entry_count(), entry_count_min(page.borrowed()));
     let cut = if report.has_appended {
         count
     } else {

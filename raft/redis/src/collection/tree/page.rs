@@ -4,14 +4,15 @@
 //! level u8 | entries u16 | end of each entry u16 | {key length u16 | key | value} for each entry
 //! ```
 //!
-//! A page is never changed: an edit makes a new one. Entries are checked when they are used, so
-//! that opening a page costs nothing.
+//! An edit makes a new page, unless it changes only the count of a link. Entries are checked when
+//! they are used, so that opening a page costs nothing.
 
 use std::cmp::Ordering;
-use std::ops::Range;
+use std::ops::{Deref, Range};
 
 use bytes::Bytes;
 
+use crate::overlay::Patch;
 use crate::{Error, Result, Row};
 
 pub(super) const BAD_PAGE: Error = Error::Corrupt("page");
@@ -30,24 +31,19 @@ pub(crate) type Entry<'a> = (&'a [u8], &'a [u8]);
 /// A leaf, which has level 0, or an inner page, whose values are [`Link`]s.
 ///
 /// Invariant: the bytes hold at least the head and the ends of all entries.
-#[derive(Clone, Debug)]
-pub(super) struct Page(Bytes);
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Page<B = Bytes>(B);
+
+/// A page that is lent by the store, the overlay or a [`Page`].
+pub(super) type PageRef<'a> = Page<&'a [u8]>;
 
 impl Page {
-    pub(super) fn decode(bytes: Bytes) -> Result<Self> {
-        let page = Self(bytes);
-        if page.0.len() < HEAD_BYTES || page.0.len() < page.data_start() {
-            return Err(BAD_PAGE);
-        }
-        Ok(page)
-    }
-
     pub(super) const fn empty_leaf() -> Self {
         Self(Bytes::from_static(&[0; HEAD_BYTES]))
     }
 
     pub(super) fn of(level: u8, entries: &[Entry<'_>]) -> Result<Self> {
-        Self::empty_leaf().rebuilt(level, 0..0, entries)
+        Self::empty_leaf().borrowed().rebuilt(level, 0..0, entries)
     }
 
     pub(super) fn bytes(&self) -> &Bytes {
@@ -58,32 +54,9 @@ impl Page {
         self.0
     }
 
-    pub(super) fn level(&self) -> u8 {
-        self.0[0]
-    }
-
-    pub(super) fn is_leaf(&self) -> bool {
-        self.level() == 0
-    }
-
-    pub(super) fn entry_count(&self) -> usize {
-        u16::from_be_bytes([self.0[1], self.0[2]]).into()
-    }
-
     /// By how much an entry enlarges a page.
     pub(super) fn bytes_of((key, value): Entry<'_>) -> usize {
         ENTRY_HEAD_BYTES + key.len() + value.len()
-    }
-
-    #[inline]
-    pub(super) fn entry(&self, index: usize) -> Result<Entry<'_>> {
-        let (ends, data) = self.parts();
-        entry_of(ends, data, index).ok_or(BAD_PAGE)
-    }
-
-    /// The value of an entry, as a part of the page that outlives this borrow.
-    pub(super) fn value(&self, index: usize) -> Result<Bytes> {
-        Ok(self.0.slice_ref(self.entry(index)?.1))
     }
 
     /// Like `entry`, as parts of the page that outlive this borrow.
@@ -92,30 +65,97 @@ impl Page {
         Ok((self.0.slice_ref(key), self.0.slice_ref(value)))
     }
 
+    /// Changes a count; see `link_with_offset`.
+    pub(super) fn apply(&mut self, patch: Patch) -> Result<()> {
+        if !patch.fits(self.0.len()) {
+            return Err(BAD_PAGE);
+        }
+        patch.apply(&mut self.0);
+        Ok(())
+    }
+}
+
+impl<B: Deref<Target = [u8]>> Page<B> {
+    #[inline]
+    pub(super) fn decode(bytes: B) -> Result<Self> {
+        let page = Self(bytes);
+        if page.0.len() < HEAD_BYTES || page.0.len() < page.data_start() {
+            return Err(BAD_PAGE);
+        }
+        Ok(page)
+    }
+
+    /// Like `decode`, for a page below the root. The levels also end a cycle of links.
+    #[inline]
+    pub(super) fn decode_child(bytes: B, parent_level: u8) -> Result<Self> {
+        let page = Self::decode(bytes)?;
+        if Some(page.level()) != parent_level.checked_sub(1) || page.entry_count() == 0 {
+            return Err(BAD_PAGE);
+        }
+        Ok(page)
+    }
+
+    pub(super) fn borrowed(&self) -> PageRef<'_> {
+        Page(&self.0)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn level(&self) -> u8 {
+        self.0[0]
+    }
+
+    pub(super) fn is_leaf(&self) -> bool {
+        self.level() == 0
+    }
+
+    #[inline]
+    pub(super) fn entry_count(&self) -> usize {
+        u16::from_be_bytes([self.0[1], self.0[2]]).into()
+    }
+
+    #[inline]
+    pub(super) fn entry(&self, index: usize) -> Result<Entry<'_>> {
+        let (ends, data) = self.parts();
+        entry_of(ends, data, index).ok_or(BAD_PAGE)
+    }
+
     #[inline]
     pub(super) fn link(&self, index: usize) -> Result<Link> {
-        Link::decode(self.entry(index)?.1)
+        Ok(self.link_with_offset(index)?.0)
+    }
+
+    /// A link, and where its count is in the page.
+    #[inline]
+    pub(super) fn link_with_offset(&self, index: usize) -> Result<(Link, usize)> {
+        let link = Link::decode(self.entry(index)?.1)?;
+        Ok((
+            link,
+            self.data_start() + self.offset_of(index + 1)? - NUMBER_BYTES,
+        ))
     }
 
     /// In a leaf: the index of the first key from `key` on, and whether it is equal.
     pub(super) fn search(&self, key: &[u8]) -> Result<(usize, bool)> {
-        self.search_from(0, key)
+        self.borrowed().search_from(0, key)
     }
 
     /// In an inner page: the link that leads to `key`. The key of the first link has no meaning.
     pub(super) fn link_index(&self, key: &[u8]) -> Result<usize> {
-        let (index, is_equal) = self.search_from(1, key)?;
+        let (index, is_equal) = self.borrowed().search_from(1, key)?;
         Ok(index - usize::from(!is_equal))
     }
 
-    /// The entries of all leaves below the entries before `index`.
-    pub(super) fn count_before(&self, index: usize) -> Result<u64> {
+    /// The entries of all leaves below the entries at `indexes`.
+    pub(super) fn count_below(&self, indexes: Range<usize>) -> Result<u64> {
         if self.is_leaf() {
-            return Ok(index as u64);
+            return Ok(indexes.len() as u64);
         }
         let (ends, data) = self.parts();
         let mut sum = 0;
-        for end in ends.get(..index).ok_or(BAD_PAGE)? {
+        for end in ends.get(indexes).ok_or(BAD_PAGE)? {
             sum += count_at(data, *end).ok_or(BAD_PAGE)?;
         }
         Ok(sum)
@@ -135,17 +175,8 @@ impl Page {
     }
 
     /// The page with `new` in the place of the entries at `indexes`.
-    pub(super) fn spliced(&self, indexes: Range<usize>, new: &[Entry<'_>]) -> Result<Self> {
-        self.rebuilt(self.level(), indexes, new)
-    }
-
-    /// The inner page with another link at `index`.
-    pub(super) fn with_link(&self, index: usize, link: Link) -> Result<Self> {
-        self.link(index)?;
-        let end = self.data_start() + self.offset_of(index + 1)?;
-        let mut out = self.0.to_vec();
-        out[end - Link::BYTES..end].copy_from_slice(&link.encode());
-        Ok(Self(out.into()))
+    pub(super) fn spliced(&self, indexes: Range<usize>, new: &[Entry<'_>]) -> Result<Page> {
+        self.borrowed().rebuilt(self.level(), indexes, new)
     }
 
     /// The first index from which the entries have at most half of the bytes.
@@ -154,60 +185,13 @@ impl Page {
         ends.partition_point(|end| usize::from(u16::from_be_bytes(*end)) < data.len() / 2) + 1
     }
 
-    fn search_from(&self, mut low: usize, key: &[u8]) -> Result<(usize, bool)> {
-        let (ends, data) = self.parts();
-        let mut high = ends.len();
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match compare(entry_of(ends, data, middle).ok_or(BAD_PAGE)?.0, key) {
-                Ordering::Less => low = middle + 1,
-                Ordering::Greater => high = middle,
-                Ordering::Equal => return Ok((middle, true)),
-            }
-        }
-        Ok((low, false))
-    }
-
-    fn rebuilt(&self, level: u8, indexes: Range<usize>, new: &[Entry<'_>]) -> Result<Self> {
-        let (ends, data) = self.parts();
-        let (start, end) = (self.offset_of(indexes.start)?, self.offset_of(indexes.end)?);
-        let (Some(before), Some(after)) = (data.get(..start), data.get(end..)) else {
-            return Err(BAD_PAGE);
-        };
-        let short = |number: usize| u16::try_from(number).map_err(|_| BAD_PAGE);
-        let kept = ends.len() - indexes.len();
-        let new_bytes: usize = new.iter().copied().map(Self::bytes_of).sum();
-        let bytes = HEAD_BYTES + 2 * kept + before.len() + new_bytes + after.len();
-        short(bytes)?;
-        let mut out = Vec::with_capacity(bytes);
-        out.push(level);
-        out.extend_from_slice(&short(kept + new.len())?.to_be_bytes());
-        out.extend_from_slice(ends[..indexes.start].as_flattened());
-        let mut offset = start;
-        for (key, value) in new {
-            offset += 2 + key.len() + value.len();
-            out.extend_from_slice(&short(offset)?.to_be_bytes());
-        }
-        let (shift, moved) = (short(offset)?.wrapping_sub(short(end)?), out.len());
-        out.extend_from_slice(ends[indexes.end..].as_flattened());
-        for end in out[moved..].as_chunks_mut().0 {
-            *end = u16::from_be_bytes(*end).wrapping_add(shift).to_be_bytes();
-        }
-        out.extend_from_slice(before);
-        for (key, value) in new {
-            out.extend_from_slice(&short(key.len())?.to_be_bytes());
-            out.extend_from_slice(key);
-            out.extend_from_slice(value);
-        }
-        out.extend_from_slice(after);
-        Ok(Self(out.into()))
-    }
-
     /// Where the entry at `index` starts among the entries, or where the last one ends.
+    #[inline]
     fn offset_of(&self, index: usize) -> Result<usize> {
         offset_of(self.parts().0, index).ok_or(BAD_PAGE)
     }
 
+    #[inline]
     fn data_start(&self) -> usize {
         HEAD_BYTES + 2 * self.entry_count()
     }
@@ -217,6 +201,66 @@ impl Page {
     fn parts(&self) -> (&[[u8; 2]], &[u8]) {
         let (head, data) = self.0.split_at(self.data_start());
         (head[HEAD_BYTES..].as_chunks().0, data)
+    }
+}
+
+impl PageRef<'_> {
+    fn search_from(self, mut low: usize, key: &[u8]) -> Result<(usize, bool)> {
+        let (ends, data) = self.parts();
+        let (mut high, wanted) = (ends.len(), first_word(key));
+        while low < high {
+            let middle = low + (high - low) / 2;
+            // Keys start with a score or a hash, so their first bytes nearly always decide.
+            let order = match first_word_at(ends, data, middle) {
+                Some(word) if word < wanted => Ordering::Less,
+                Some(word) if word > wanted => Ordering::Greater,
+                _ => entry_of(ends, data, middle).ok_or(BAD_PAGE)?.0.cmp(key),
+            };
+            match order {
+                Ordering::Less => low = middle + 1,
+                Ordering::Greater => high = middle,
+                Ordering::Equal => return Ok((middle, true)),
+            }
+        }
+        Ok((low, false))
+    }
+
+    fn rebuilt(self, level: u8, indexes: Range<usize>, new: &[Entry<'_>]) -> Result<Page> {
+        let (ends, data) = self.parts();
+        let (start, end) = (self.offset_of(indexes.start)?, self.offset_of(indexes.end)?);
+        let (Some(before), Some(after)) = (data.get(..start), data.get(end..)) else {
+            return Err(BAD_PAGE);
+        };
+        let short = |number: usize| u16::try_from(number).map_err(|_| BAD_PAGE);
+        let kept = ends.len() - indexes.len();
+        let new_bytes: usize = new.iter().copied().map(Page::bytes_of).sum();
+        let bytes = HEAD_BYTES + 2 * kept + before.len() + new_bytes + after.len();
+        short(bytes)?;
+        let mut out = Vec::with_capacity(bytes);
+        let [high, low] = short(kept + new.len())?.to_be_bytes();
+        out.extend_from_slice(&self.0[..HEAD_BYTES + 2 * indexes.start]);
+        out[..HEAD_BYTES].copy_from_slice(&[level, high, low]);
+        let mut offset = start;
+        for (key, value) in new {
+            offset += 2 + key.len() + value.len();
+            out.extend_from_slice(&short(offset)?.to_be_bytes());
+        }
+        let (shift, moved) = (short(offset)?.wrapping_sub(short(end)?), out.len());
+        // The later ends and the earlier entries are next to each other.
+        out.extend_from_slice(&self.0[HEAD_BYTES + 2 * indexes.end..self.data_start() + start]);
+        for end in out[moved..][..2 * (ends.len() - indexes.end)]
+            .as_chunks_mut()
+            .0
+        {
+            *end = u16::from_be_bytes(*end).wrapping_add(shift).to_be_bytes();
+        }
+        for (key, value) in new {
+            out.extend_from_slice(&short(key.len())?.to_be_bytes());
+            out.extend_from_slice(key);
+            out.extend_from_slice(value);
+        }
+        out.extend_from_slice(after);
+        Ok(Page(out.into_boxed_slice().into()))
     }
 }
 
@@ -285,13 +329,21 @@ fn count_at(data: &[u8], end: [u8; 2]) -> Option<u64> {
     Some(u64::from_be_bytes(*last) & ((1 << (8 * NUMBER_BYTES)) - 1))
 }
 
-/// Keys start with a score or a hash, so their first bytes nearly always decide.
+/// The first bytes of a key, padded with zeros. Words that differ have the order of their keys.
 #[inline]
-fn compare(one: &[u8], other: &[u8]) -> Ordering {
-    if let (Some(one), Some(other)) = (one.first_chunk(), other.first_chunk())
-        && one != other
-    {
-        return u32::from_be_bytes(*one).cmp(&u32::from_be_bytes(*other));
-    }
-    one.cmp(other)
+fn first_word(key: &[u8]) -> u64 {
+    let padded = || std::array::from_fn(|at| key.get(at).copied().unwrap_or(0));
+    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(padded))
+}
+
+/// Like `first_word`, for the key of an entry. `None` if the page ends within that word.
+#[inline]
+fn first_word_at(ends: &[[u8; 2]], data: &[u8], index: usize) -> Option<u64> {
+    let start = offset_of(ends, index)?;
+    let (length, word) = data.get(start..start + 10)?.split_first_chunk()?;
+    let word = u64::from_be_bytes(*word.first_chunk()?);
+    Some(match u16::from_be_bytes(*length) {
+        length @ ..8 => word & !(u64::MAX >> (8 * length)),
+        _ => word,
+    })
 }

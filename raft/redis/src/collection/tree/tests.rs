@@ -9,7 +9,7 @@ use crate::{Direction, Reply, Row};
 type Model = BTreeMap<Bytes, Bytes>;
 
 fn new_tree() -> Tree {
-    Tree::new(Bytes::from_static(b"\x05"))
+    Tree::new(StackKey::join(&[b"\x05"]))
 }
 
 /// Checks the pages below `page` against the bounds of their keys, and returns their entries.
@@ -162,7 +162,8 @@ fn changes_and_reads_agree_with_a_map() {
             });
             let mut encoded = Vec::new();
             tree.encode_into(&mut encoded);
-            tree = Tree::decode(tree.prefix, encoded.into()).unwrap();
+            tree = new_tree();
+            tree.read(&encoded).unwrap();
             check(&mut server, &tree, &model);
             level = level.max(tree.root.level());
         }

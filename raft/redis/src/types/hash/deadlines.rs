@@ -57,7 +57,7 @@ pub(crate) fn purge(
         return Ok(Some(value));
     }
     let key = Bytes::copy_from_slice(key);
-    let mut hash = Hash::new(Collection::decode(context, &key, value.clone())?)?;
+    let mut hash = Hash::new(Collection::decode(context, &key, value.clone())?.into())?;
     let environment = context.environment;
     let mut has_live_field =
         summary.count != hash.collection.count || !has_passed(context, Some(summary.latest));
@@ -92,13 +92,18 @@ pub(crate) fn purge(
         hash.save(context, &["hexpired"])
     });
     context.environment = environment;
-    result.map(|()| hash.collection.into_record())
+    result.map(|()| hash.collection.saved_record())
+}
+
+/// Whether `purge` would find an expired field in the hash with this header.
+pub(crate) fn has_due_field(context: &Context<'_>, header: &[u8]) -> Result<bool> {
+    Ok(has_passed(context, Summary::decode(header)?.earliest()))
 }
 
 /// Schedules the sweep for the earliest field deadline of a hash, under its key and the current
 /// database.
 pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection) -> Result<()> {
-    let deadline = match Summary::decode(collection.header.clone())?.earliest() {
+    let deadline = match Summary::decode(&collection.header)?.earliest() {
         None => return Ok(()),
         due if has_passed(context, due) => {
             Deadline::Clock(context.environment.clock.saturating_add(1))
@@ -219,7 +224,8 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn decode(mut header: Bytes) -> Result<Self> {
+    #[inline]
+    pub(super) fn decode(mut header: &[u8]) -> Result<Self> {
         if header.is_empty() {
             return Ok(Self::default());
         }
@@ -232,14 +238,14 @@ impl Summary {
         })
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if self.count > 0 {
             for number in [self.count, self.first.0, self.first.1, self.latest] {
                 put_varint(&mut out, number);
             }
         }
-        out.into()
+        out
     }
 
     pub(super) fn earliest(&self) -> Option<u64> {

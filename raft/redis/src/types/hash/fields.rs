@@ -19,19 +19,21 @@ const LISTPACK_TEXT_BYTES_MAX: usize = 64;
 
 /// An open hash. It may still hold expired fields, which its methods treat as absent.
 pub(super) struct Hash {
-    pub(super) collection: Collection,
+    pub(super) collection: Box<Collection>,
     pub(super) summary: Summary,
     pub(super) is_changed: bool,
 }
 
 impl Hash {
     /// An absent key gives an empty hash.
+    #[inline]
     pub(super) fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Self> {
         Self::new(Collection::open_or_new(context, key, Kind::Hash)?)
     }
 
-    pub(super) fn new(collection: Collection) -> Result<Self> {
-        let summary = Summary::decode(collection.header.clone())?;
+    #[inline]
+    pub(super) fn new(collection: Box<Collection>) -> Result<Self> {
+        let summary = Summary::decode(&collection.header)?;
         Ok(Self {
             collection,
             summary,
@@ -128,9 +130,12 @@ impl Hash {
 
     /// Stores the summary, and schedules a sweep unless one is pending for the earliest deadline.
     pub(super) fn update_header(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let scheduled = Summary::decode(self.collection.header.clone())?.earliest();
+        if self.collection.header.is_empty() && self.summary.earliest().is_none() {
+            return Ok(());
+        }
+        let scheduled = Summary::decode(&self.collection.header)?.earliest();
         self.summary.refresh(context, &self.collection)?;
-        self.collection.header = self.summary.encode();
+        self.collection.header.set(&self.summary.encode());
         let earliest = self.summary.earliest().map(Deadline::Date);
         let is_filed =
             earliest.is_none_or(|at| context.is_filed(scheduled.map(Deadline::Date), at));

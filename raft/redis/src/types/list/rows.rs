@@ -8,7 +8,6 @@ use bytes::{Buf, Bytes};
 
 use super::sequence::{End, List, Occurrence};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
-use crate::layout::StackKey;
 use crate::sink::Sink;
 use crate::{Context, Direction, Error, Result, Span};
 
@@ -39,11 +38,9 @@ impl List {
         // `require` has bounded the count.
         sink.reserve(usize::try_from(count).unwrap_or(0));
         if end == start + count && count <= POINT_READS_MAX {
-            let table = self.collection.row_key(ELEMENTS, &[]);
             for position in start..end {
-                if let Some(item) =
-                    context.get(&StackKey::join(&[&table, &position.to_be_bytes()]))?
-                {
+                let key = (self.collection).lookup_key(ELEMENTS, &position.to_be_bytes());
+                if let Some(item) = context.get(&key)? {
                     sink.push(item, std::convert::identity);
                 }
             }

@@ -27,7 +27,7 @@ pub(super) const FIRST_POSITION: u64 = 1 << 63;
 /// - All rows are within `positions`, whose first and last position hold elements.
 /// - Exactly the other positions without an element are marked as holes.
 pub(super) struct List {
-    pub(super) collection: Collection,
+    pub(super) collection: Box<Collection>,
     pub(super) positions: Range<u64>,
     /// The length of the longest element that was ever written to a row or page.
     pub(super) element_bytes_max: u64,
@@ -38,7 +38,7 @@ impl List {
         Self::new(Collection::open_or_new(context, key, Kind::List)?)
     }
 
-    pub(super) fn new(collection: Collection) -> Result<Self> {
+    pub(super) fn new(collection: Box<Collection>) -> Result<Self> {
         let (mut positions, mut element_bytes_max) = (FIRST_POSITION..FIRST_POSITION, 0);
         if !collection.is_inline() {
             let mut header = &collection.header[..];
@@ -60,7 +60,7 @@ impl List {
         })
     }
 
-    pub(super) fn into_collection(mut self) -> Collection {
+    pub(super) fn into_collection(mut self) -> Box<Collection> {
         if self.is_paged() {
             self.positions = FIRST_POSITION..FIRST_POSITION + self.count();
         }
@@ -70,8 +70,9 @@ impl List {
                 self.positions.end,
                 self.element_bytes_max,
             ];
-            self.collection.header =
-                Bytes::copy_from_slice(fields.map(u64::to_be_bytes).as_flattened());
+            self.collection
+                .header
+                .set(fields.map(u64::to_be_bytes).as_flattened());
             let bytes = self.count().saturating_mul(self.element_bytes_max + 2);
             self.collection.flags = u8::from(bytes > LISTPACK_BYTES_MAX) * FLAG_QUICKLIST;
         }

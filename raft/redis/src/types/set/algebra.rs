@@ -79,7 +79,7 @@ fn open_all(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<Collection>
     let charged = |key| {
         let set = open(context, key)?;
         context.charge(ROW_WORK * set.inline.count() as u64)?;
-        Ok(set)
+        Ok(*set)
     };
     keys.iter().map(charged).collect()
 }

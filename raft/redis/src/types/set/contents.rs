@@ -165,10 +165,10 @@ pub(super) fn save_after_removal(
         return Ok(());
     }
     if context.has_features(PAGES_FEATURES) {
-        set.header = Bytes::new();
+        set.header.set(&[]);
     } else if !set.is_inline() && set.count > 0 {
         if !set.header.is_empty() {
-            removed = removed.saturating_add(take_varint(&mut set.header)?);
+            removed = removed.saturating_add(take_varint(&mut &set.header[..])?);
         }
         if set.count <= REWRITE_COUNT_MAX
             && removed >= REWRITE_REMOVALS_MIN.max(set.count * REWRITE_REMOVALS_PER_MEMBER)
@@ -178,7 +178,7 @@ pub(super) fn save_after_removal(
         }
         let mut header = Vec::new();
         put_varint(&mut header, removed);
-        set.header = header.into();
+        set.header.set(&header);
     }
     set.save(context, Some(event))
 }

@@ -60,7 +60,7 @@ fn small_sets_have_the_order_and_encoding_of_redis() {
     ] {
         server.run(&format!("sadd {key} {name}"));
         let read =
-            |context: &mut Context<'_>| Ok(Reply::simple(encoding(&open(context, &key.into())?)));
+            |context: &mut Context<'_>| Ok(Reply::simple(encoding(&*open(context, &key.into())?)));
         assert_eq!(server.work(read), Reply::simple(expected));
     }
 }

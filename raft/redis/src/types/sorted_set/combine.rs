@@ -254,7 +254,7 @@ impl Query {
 
 enum Input {
     Absent,
-    Plain(Collection),
+    Plain(Box<Collection>),
     Sorted(SortedSet),
 }
 
@@ -271,8 +271,8 @@ impl Input {
         // All inputs are in memory at once.
         context.charge(ROW_WORK * collection.inline.count() as u64)?;
         match collection.kind {
-            Kind::Set => Ok(Self::Plain(collection)),
-            _ => SortedSet::new(collection).map(Self::Sorted),
+            Kind::Set => Ok(Self::Plain(collection.into())),
+            _ => SortedSet::new(collection.into()).map(Self::Sorted),
         }
     }
 

@@ -69,11 +69,11 @@ impl Index {
         })
     }
 
-    pub(super) fn decode(header: &Bytes, count: u64) -> Result<Self> {
+    pub(super) fn decode(header: &[u8], count: u64) -> Result<Self> {
         if count == 0 {
             return Err(BAD_COUNT);
         }
-        let header = &mut header.clone();
+        let header = &mut Bytes::copy_from_slice(header);
         Ok(Self {
             count,
             leading: [take_varint(header)?, take_varint(header)?],
@@ -82,14 +82,14 @@ impl Index {
         })
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut header = Vec::with_capacity(12 + self.lowest.len() + self.highest.len());
         for count in self.leading {
             put_varint(&mut header, count);
         }
         put_sized(&mut header, &self.lowest);
         put_sized(&mut header, &self.highest);
-        header.into()
+        header
     }
 
     /// Positions and values of the order rows in `span`. A first row that is an end of the set comes

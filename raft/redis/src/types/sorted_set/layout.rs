@@ -28,7 +28,7 @@ const NAME_BYTES_PER_REMOVAL: u64 = 128;
 
 /// The value of a key. It is empty if the key is absent. A change saves and consumes it.
 pub(crate) struct SortedSet {
-    pub(super) collection: Collection,
+    pub(super) collection: Box<Collection>,
     /// `None` while it is inline.
     order: Option<Order>,
 }
@@ -45,7 +45,7 @@ impl SortedSet {
         Self::new(Collection::open_or_new(context, key, Kind::SortedSet)?)
     }
 
-    pub(super) fn new(collection: Collection) -> Result<Self> {
+    pub(super) fn new(collection: Box<Collection>) -> Result<Self> {
         let order = (!collection.is_inline())
             .then(|| Order::decode(&collection))
             .transpose()?;
@@ -57,8 +57,8 @@ impl SortedSet {
     }
 
     pub(crate) fn score(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<f64>> {
-        let stored = self.collection.member(context, name)?;
-        stored.as_deref().map(score_of).transpose()
+        let stored = self.collection.encoded_score(context, name)?;
+        stored.map(|score| score_of(&score)).transpose()
     }
 
     /// The members whose positions are in `span`. The caller must stop at the first error.
@@ -106,7 +106,7 @@ impl SortedSet {
     }
 
     /// The number of members below `position`.
-    pub(super) fn rank(&self, context: &Context<'_>, position: &Bytes) -> Result<u64> {
+    pub(super) fn rank(&self, context: &Context<'_>, position: &[u8]) -> Result<u64> {
         match &self.order {
             Some(order) => order.rank(context, &self.collection, position),
             None => Ok(self.inline_rank(position) as u64),
@@ -140,16 +140,20 @@ impl SortedSet {
             return self.save(context, event);
         };
         let mut batch = Batch::default();
-        for (name, change) in changes
-            .iter()
-            .filter(|(_, change)| change.old != change.new)
-        {
-            if let Some(score) = change.old {
-                order.vacate(set, &mut batch, position::of(name, score));
-            }
+        let moved = || {
+            changes
+                .iter()
+                .filter(|(_, change)| change.old != change.new)
+        };
+        for (name, change) in moved() {
             match change.new {
                 Some(score) => order.add(context, set, &mut batch, name, score)?,
                 None => context.delete(set.member_key(name))?,
+            }
+        }
+        for (name, change) in moved() {
+            if let Some(score) = change.old {
+                order.vacate(context, set, &mut batch, &position::on_stack(name, score))?;
             }
         }
         order.apply(context, set, batch)?;

@@ -58,7 +58,7 @@ pub(super) fn rank(
             Reply::Null
         });
     };
-    let below = set.rank(context, &position::of(&arguments[2], score))?;
+    let below = set.rank(context, &position::on_stack(&arguments[2], score))?;
     let rank = Reply::count(match direction {
         Direction::Forward => below,
         Direction::Reverse => set

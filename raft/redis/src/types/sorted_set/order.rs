@@ -16,7 +16,7 @@ use crate::collection::members::{short_name, whole_name, with_long_name};
 use crate::collection::paging::{STEP_BYTES_MAX, entries_of, order_value};
 use crate::collection::tree::{Cursor, Tree};
 use crate::context::WRITE_WORK;
-use crate::layout::join;
+use crate::layout::{StackKey, copied};
 use crate::{Context, Direction, Error, PAGES_FEATURES, Result, Row, Span};
 
 const BAD_ORDER: Error = Error::Corrupt("order of a sorted set");
@@ -27,14 +27,13 @@ pub(super) type Items<'a> = Box<dyn Iterator<Item = Result<Item>> + 'a>;
 /// Its methods take the collection, which has the tree and the keys of the rows.
 pub(super) struct Order {
     /// `None` once the tree has all members.
-    index: Option<Index>,
+    index: Option<Box<Index>>,
 }
 
 /// Changes of positions, collected by where they belong.
 #[derive(Default)]
 pub(super) struct Batch {
     paged_added: Vec<Row>,
-    paged_removed: Vec<Bytes>,
     indexed_added: Vec<Bytes>,
     indexed_removed: Vec<Bytes>,
 }
@@ -45,7 +44,7 @@ impl Order {
             Some(paged) if paged == set.count && paged > 0 => None,
             paged => {
                 let count = set.count.checked_sub(paged.unwrap_or(0)).ok_or(BAD_ORDER)?;
-                Some(Index::decode(&set.header, count)?)
+                Some(Index::decode(&set.header, count)?.into())
             }
         };
         Ok(Self { index })
@@ -71,7 +70,7 @@ impl Order {
             return Self { index: None }.apply(context, set, batch);
         }
         batch.indexed_added.sort_unstable();
-        let index = Some(Index::build(context, set, &batch.indexed_added)?);
+        let index = Some(Index::build(context, set, &batch.indexed_added)?.into());
         Self { index }.encode_into(set);
         Ok(())
     }
@@ -85,7 +84,7 @@ impl Order {
     pub(super) fn is_known_within(&self, set: &Collection, span: &Span) -> bool {
         let is_within =
             |index: &Index| span.contains(&index.lowest) && span.contains(&index.highest);
-        set.tree().is_none() && self.index.as_ref().is_some_and(is_within)
+        set.tree().is_none() && self.index.as_deref().is_some_and(is_within)
     }
 
     /// The members whose positions are in `span`.
@@ -118,14 +117,14 @@ impl Order {
         &self,
         context: &Context<'_>,
         set: &Collection,
-        position: &Bytes,
+        position: &[u8],
     ) -> Result<u64> {
         match (set.tree(), &self.index) {
             (Some(_), _) if *position == ALL.start => Ok(0),
             (Some(_), _) if *position == ALL.end => Ok(set.count),
             (Some(tree), _) if self.is_in_tree(set, position) => tree.rank(context, position),
             (tree, Some(index)) => {
-                Ok(tree.map_or(0, Tree::count) + index.rank(context, set, position)?)
+                Ok(tree.map_or(0, Tree::count) + index.rank(context, set, &copied(position))?)
             }
             (_, None) => Err(BAD_ORDER),
         }
@@ -165,13 +164,20 @@ impl Order {
         })
     }
 
-    /// Notes that a member leaves a position.
-    pub(super) fn vacate(&self, set: &Collection, batch: &mut Batch, position: Bytes) {
-        if self.is_in_tree(set, &position) {
-            batch.paged_removed.push(position);
+    /// Removes the old position of a member from the tree, or notes it for the index.
+    pub(super) fn vacate(
+        &self,
+        context: &mut Context<'_>,
+        set: &mut Collection,
+        batch: &mut Batch,
+        position: &[u8],
+    ) -> Result<()> {
+        if self.is_in_tree(set, position) {
+            set.tree_mut().remove(context, position)?;
         } else {
-            batch.indexed_removed.push(position);
+            batch.indexed_removed.push(copied(position));
         }
+        Ok(())
     }
 
     /// Changes the noted positions, and updates the count and header of the set.
@@ -181,9 +187,6 @@ impl Order {
         set: &mut Collection,
         mut batch: Batch,
     ) -> Result<()> {
-        for position in &batch.paged_removed {
-            set.tree_mut().remove(context, position)?;
-        }
         if !batch.paged_added.is_empty() {
             batch.paged_added.sort_unstable();
             set.tree_mut()
@@ -252,8 +255,9 @@ impl Order {
     }
 
     fn encode_into(&self, set: &mut Collection) {
-        let index = self.index.as_ref().filter(|index| index.count > 0);
-        set.header = index.map(Index::encode).unwrap_or_default();
+        let index = self.index.as_deref().filter(|index| index.count > 0);
+        set.header
+            .set(&index.map(Index::encode).unwrap_or_default());
         set.count = set.tree().map_or(0, Tree::count) + index.map_or(0, |index| index.count);
     }
 }
@@ -267,8 +271,8 @@ impl Batch {
         score: &[u8],
         is_in_tree: impl FnOnce(&[u8]) -> bool,
     ) -> Result<()> {
-        let position = join(&[score, &short_name(name)]);
-        set.put_member_row(context, name, Bytes::copy_from_slice(score))?;
+        let position = copied(&StackKey::of_two(score, &short_name(name)));
+        set.put_member_row(context, name, copied(score))?;
         if is_in_tree(&position) {
             self.paged_added.push((position, order_value(name)));
         } else {

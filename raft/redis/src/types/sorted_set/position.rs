@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use crate::collection::members::short_name;
-use crate::layout::join;
+use crate::layout::{StackKey, copied, join};
 use crate::{Error, Result, Span};
 
 /// The length of an encoded score. No position is shorter.
@@ -22,7 +22,13 @@ pub(super) const NONE: Span =
 
 /// The position of a member.
 pub(super) fn of(name: &[u8], score: f64) -> Bytes {
-    join(&[&encode_score(score), &short_name(name)])
+    copied(&on_stack(name, score))
+}
+
+/// Like `of`, without an allocation.
+#[inline]
+pub(super) fn on_stack(name: &[u8], score: f64) -> StackKey {
+    StackKey::of_two(&encode_score(score), &short_name(name))
 }
 
 /// A score as it is stored.

@@ -44,7 +44,7 @@ enum Stage {
 impl StreamExport {
     pub(crate) fn new(collection: Collection, form: SizeForm) -> Result<Self> {
         Ok(Self {
-            stream: Stream::decode(collection)?,
+            stream: Stream::decode(collection.into())?,
             form,
             stage: Stage::CountNodes(0),
             ids: ALL,

@@ -14,7 +14,7 @@ use super::idle::IdleIndex;
 use super::named_row::NamedRow;
 use super::record::Stream;
 use crate::collection::Collection;
-use crate::collection::tree::{PAGES, Tree};
+use crate::collection::tree::PAGES;
 use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::layout::{join, prefix_span, put_varint, take_varint};
 use crate::{Class, Context, Direction, Error, Result, StreamId};
@@ -348,7 +348,7 @@ impl Group {
         let keys = keys.collect::<Result<_>>()?;
         Ok(self
             .idle
-            .insert(IdleIndex::create(context, self.prefix.clone(), keys)?))
+            .insert(IdleIndex::create(context, &self.prefix, keys)?))
     }
 
     fn remove_from_idle_index(
@@ -395,7 +395,7 @@ impl Group {
             consumer_count: take_varint(value)?,
             consumers_added: take_varint(value)?,
             idle: (!value.is_empty())
-                .then(|| Tree::decode(prefix.clone(), value.clone()).map(IdleIndex))
+                .then(|| IdleIndex::decode(&prefix, value))
                 .transpose()?,
             loaded: BTreeMap::new(),
             row,

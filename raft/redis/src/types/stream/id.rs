@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use crate::layout::{put_varint, take_varint};
 use crate::{Error, Reply, Result, StreamId};
@@ -92,7 +92,7 @@ impl StreamId {
         put_varint(out, self.sequence);
     }
 
-    pub(super) fn take(bytes: &mut Bytes) -> Result<Self> {
+    pub(super) fn take(bytes: &mut impl Buf) -> Result<Self> {
         Ok(Self::new(take_varint(bytes)?, take_varint(bytes)?))
     }
 

@@ -34,7 +34,7 @@ impl IdTable {
         }
     }
 
-    pub(super) fn decode(prefix: Bytes, bytes: &mut Bytes) -> Result<Self> {
+    pub(super) fn decode(prefix: Bytes, bytes: &mut impl Buf) -> Result<Self> {
         Ok(Self {
             count: take_varint(bytes)?,
             first: StreamId::take(bytes)?,

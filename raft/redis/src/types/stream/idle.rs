@@ -8,6 +8,7 @@ use super::delivery::Delivery;
 use super::record::Stream;
 use crate::collection::tree::Tree;
 use crate::context::ROW_WORK;
+use crate::layout::StackKey;
 use crate::{Context, Direction, Result, StreamId};
 
 /// Invariant: the tree has one key for each pending entry, and empty values.
@@ -28,7 +29,7 @@ impl IdleIndex {
     /// Writes an index below the `prefix` of a group.
     pub(super) fn create(
         context: &mut Context<'_>,
-        prefix: Bytes,
+        prefix: &[u8],
         mut keys: Vec<IdleKey>,
     ) -> Result<Self> {
         context.charge(ROW_WORK * keys.len() as u64)?;
@@ -37,9 +38,14 @@ impl IdleIndex {
             .iter()
             .map(|key| (key.as_flattened(), &[][..]))
             .collect();
-        let mut tree = Tree::new(prefix);
+        let mut tree = Tree::new(StackKey::join(&[prefix]));
         tree.put(context, &entries)?;
         Ok(Self(tree))
+    }
+
+    pub(super) fn decode(prefix: &[u8], encoded: &[u8]) -> Result<Self> {
+        let mut tree = Tree::new(StackKey::join(&[prefix]));
+        tree.read(encoded).map(|()| Self(tree))
     }
 
     /// As in Redis, a released entry counts as delivered at time 0.

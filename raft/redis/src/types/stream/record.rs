@@ -20,7 +20,7 @@ pub(super) const CHUNK_ENTRIES: u64 = 100;
 /// A stream that was read from its record. Changes take effect with [`Stream::save`].
 #[derive(Debug)]
 pub(super) struct Stream {
-    pub(super) collection: Collection,
+    pub(super) collection: Box<Collection>,
     pub(super) entries: IdTable,
     pub(super) last_id: StreamId,
     pub(super) max_deleted_id: StreamId,
@@ -53,7 +53,7 @@ impl Stream {
         Self::decode(collection).map(Some)
     }
 
-    pub(super) fn new(context: &Context<'_>, mut collection: Collection) -> Self {
+    pub(super) fn new(context: &Context<'_>, mut collection: Box<Collection>) -> Self {
         collection.move_to_rows(context);
         Self {
             entries: IdTable::new(collection.row_key(ENTRIES, &[])),
@@ -68,8 +68,8 @@ impl Stream {
         }
     }
 
-    pub(super) fn decode(collection: Collection) -> Result<Self> {
-        let header = &mut collection.header.clone();
+    pub(super) fn decode(collection: Box<Collection>) -> Result<Self> {
+        let header = &mut &collection.header[..];
         Ok(Self {
             entries: IdTable::decode(collection.row_key(ENTRIES, &[]), header)?,
             last_id: StreamId::take(header)?,
@@ -84,7 +84,7 @@ impl Stream {
     }
 
     /// The collection with the current count and header.
-    pub(super) fn into_collection(mut self, context: &Context<'_>) -> Result<Collection> {
+    pub(super) fn into_collection(mut self, context: &Context<'_>) -> Result<Box<Collection>> {
         if self.entries.count == 0 {
             self.chunk_trimmed = 0;
         }
@@ -101,7 +101,7 @@ impl Stream {
         ] {
             put_varint(&mut header, number);
         }
-        self.collection.header = header.into();
+        self.collection.header.set(&header);
         self.collection.count = self.entries.count;
         Ok(self.collection)
     }

@@ -17,7 +17,7 @@ const INVALID: Error = Error::Abort(Bytes::from_static(b"ERR Bad data format"));
 
 /// The image of a stream. Groups and consumers are ordered by name, pending entries by id.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<StreamImage> {
-    let stream = Stream::decode(collection.clone())?;
+    let stream = Stream::decode(collection.clone().into())?;
     let rows = stream.entries.scan(context, ALL, Direction::Forward);
     let entries = rows.map(|row| {
         let (id, value) = row?;
@@ -43,9 +43,9 @@ pub(crate) fn fill(
 ) -> Result<()> {
     let is_first = collection.is_inline();
     let mut stream = if is_first {
-        Stream::new(context, collection.clone())
+        Stream::new(context, collection.clone().into())
     } else {
-        Stream::decode(collection.clone())?
+        Stream::decode(collection.clone().into())?
     };
     for (id, fields) in image.entries {
         if id <= stream.last_id || id > image.last_id || !fields.len().is_multiple_of(2) {
@@ -60,7 +60,7 @@ pub(crate) fn fill(
     for group in image.groups {
         fill_group(context, &mut stream, group, is_first)?;
     }
-    *collection = stream.into_collection(context)?;
+    *collection = *stream.into_collection(context)?;
     Ok(())
 }
 

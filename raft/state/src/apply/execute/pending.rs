@@ -1,11 +1,11 @@
 //! The state with the batch on top, as a store of `kelp-redis`.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 
 use bytes::Bytes;
 use kelp_redis::{Direction, Overlay, Result, Rows, Span, Store};
 use kelp_seams::mutant;
-use kelp_storage::IndexedBatch;
+use kelp_storage::{ConsecutiveKeys, IndexedBatch};
 
 use crate::state::EntryStore;
 
@@ -16,6 +16,8 @@ pub(super) struct PendingStore<'a> {
     pub(super) prefixes: BatchPrefixes,
     /// Built by the first read that needs it.
     pub(super) sorted: &'a OnceCell<SortedBatch>,
+    /// Makes the pops of an entry cheap if their list is no longer in the memtable.
+    pub(super) consecutive: &'a RefCell<ConsecutiveKeys>,
 }
 
 /// The first bytes of the keys in the batch. Usually it holds no row that a Redis request reads, and
@@ -83,11 +85,30 @@ impl Store for PendingStore<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         if !self.batch.deleted_ranges().is_empty() {
             self.sorted().get(&self.engine, key)
-        } else if self.prefixes.may_contain(key) {
-            self.batch.get(key).map_or_else(|| self.engine.get(key), Ok)
+        } else if self.prefixes.may_contain(key)
+            && let Some(value) = self.batch.get(key)
+        {
+            Ok(value)
         } else {
-            self.engine.get(key)
+            self.engine
+                .get_following(key, &mut self.consecutive.borrow_mut())
         }
+    }
+
+    fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
+        let value = if !self.batch.deleted_ranges().is_empty() {
+            self.get(key)?
+        } else if self.prefixes.may_contain(key)
+            && let Some(value) = self.batch.get(key)
+        {
+            value
+        } else {
+            return self.engine.with_value(key, read);
+        };
+        if let Some(value) = value {
+            read(&value);
+        }
+        Ok(())
     }
 
     /// Charges nothing: replicas differ in how many entries share a batch.

@@ -9,7 +9,7 @@
 
 mod buffers;
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
@@ -19,6 +19,7 @@ use kelp_redis::{
     Settings, Value, WORK_MAX, Write,
 };
 use kelp_seams::mutant;
+use kelp_storage::ConsecutiveKeys;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Execution;
@@ -109,6 +110,7 @@ pub(in crate::apply) struct RedisExecution {
     pub(in crate::apply) removals_since: Option<Revision>,
     overlay: Overlay,
     sorted: OnceCell<SortedBatch>,
+    consecutive: RefCell<ConsecutiveKeys>,
     prefixes: BatchPrefixes,
     buffers: Buffers,
     reply_bytes: usize,
@@ -399,6 +401,7 @@ impl Execution<'_> {
             effects,
             overlay,
             sorted,
+            consecutive,
             prefixes,
             ..
         } = &mut self.redis;
@@ -412,6 +415,7 @@ impl Execution<'_> {
             batch: self.batch,
             prefixes: *prefixes,
             sorted,
+            consecutive,
         };
         let outcome = run_or_roll_back(&store, overlay, environment, database, |context| {
             run(context.at_features(self.features).without_change_events())

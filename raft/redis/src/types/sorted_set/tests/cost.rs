@@ -44,7 +44,8 @@ fn write_large(context: &mut Context<'_>) -> Result<()> {
         lowest: at(0),
         highest: at(COUNT - 1),
     };
-    (set.header, set.count) = (index.encode(), index.count);
+    set.header.set(&index.encode());
+    set.count = index.count;
     set.save(context, None)
 }
 
