@@ -252,7 +252,7 @@ impl Collection {
         sink.finish()
     }
 
-    /// Adds the name of an entry of a hash or a set.
+    /// Adds the name of an entry.
     #[inline]
     pub(crate) fn add_name(
         &self,
@@ -260,7 +260,12 @@ impl Collection {
         entry: &Passed<'_>,
         sink: &mut Sink<'_, Reply>,
     ) -> Result<()> {
-        match entry.key.get(HASH_BYTES..) {
+        let start = if self.kind == Kind::SortedSet {
+            SCORE_BYTES
+        } else {
+            HASH_BYTES
+        };
+        match entry.key.get(start..) {
             Some(name) if name.len() <= NAME_BYTES_MAX => {
                 sink.lend(name, || Reply::Bulk(entry.share(name)));
             }

@@ -7,14 +7,15 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::order::{Batch, Items, Order, read_ranks};
+use super::order::{Batch, Items, Order, visit_ranks};
 use super::position::{self, SCORE_BYTES, score_of};
 use super::{Item, LONG_RUN_COUNT, charge_sort};
 use crate::collection::Collection;
 use crate::collection::inline::{Element, Inline};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
-use crate::{Context, Direction, Error, Kind, Result, Span};
+use crate::sink::Shape;
+use crate::{Context, Direction, Error, Kind, Reply, Result, Span};
 
 /// Set once Redis would have left its compact encoding, whose default limits follow.
 const FLAG_SKIPLIST: u8 = 1;
@@ -90,7 +91,34 @@ impl SortedSet {
             return Ok(None);
         };
         self.require_reads(context, ranks.end - ranks.start)?;
-        read_ranks(context, &self.collection, tree, ranks, direction).map(Some)
+        let mut items = Vec::with_capacity(reserved_count(&ranks));
+        visit_ranks(context, tree, ranks, direction, |entry| {
+            items.push((
+                self.collection.name_of(context, entry)?,
+                score_of(entry.key)?,
+            ));
+            Ok(())
+        })?;
+        Ok(Some(items))
+    }
+
+    /// Like `read_ranks_if_paged`, for a command whose reply is the names.
+    pub(super) fn reply_if_paged(
+        &self,
+        context: &mut Context<'_>,
+        ranks: Range<u64>,
+        direction: Direction,
+    ) -> Result<Option<Reply>> {
+        let Some(tree) = self.collection.whole_tree() else {
+            return Ok(None);
+        };
+        self.require_reads(context, ranks.end - ranks.start)?;
+        let mut sink = context.sink(Shape::Array, ranks.end - ranks.start);
+        sink.reserve(reserved_count(&ranks));
+        visit_ranks(context, tree, ranks, direction, |entry| {
+            self.collection.add_name(context, entry, &mut sink)
+        })?;
+        Ok(Some(Reply::Array(sink.finish()?)))
     }
 
     /// The first `limit` of `items`.
@@ -431,4 +459,9 @@ fn flags_for<'a>(count: u64, mut names: impl Iterator<Item = &'a [u8]>) -> u8 {
     } else {
         0
     }
+}
+
+/// The count comes from the record, which may be corrupt.
+fn reserved_count(ranks: &Range<u64>) -> usize {
+    usize::try_from(LONG_RUN_COUNT.min(ranks.end - ranks.start)).unwrap_or(0)
 }

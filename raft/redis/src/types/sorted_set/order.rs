@@ -14,7 +14,7 @@ use crate::collection::Collection;
 use crate::collection::inline::Element;
 use crate::collection::members::{short_name, whole_name, with_long_name};
 use crate::collection::paging::{STEP_BYTES_MAX, entries_of, order_value};
-use crate::collection::tree::{Cursor, Tree};
+use crate::collection::tree::{Cursor, Passed, Tree};
 use crate::context::WRITE_WORK;
 use crate::layout::{StackKey, copied};
 use crate::{Context, Direction, Error, PAGES_FEATURES, Result, Row, Span};
@@ -333,34 +333,26 @@ pub(crate) fn fetch_pages(
     Ok(())
 }
 
-/// The members with `ranks`, counted in `direction`, of a set that is all in `tree`.
-pub(super) fn read_ranks(
+/// Passes the entries with `ranks`, which exist and are counted in `direction`.
+pub(super) fn visit_ranks(
     context: &Context<'_>,
-    set: &Collection,
     tree: &Tree,
     ranks: Range<u64>,
     direction: Direction,
-) -> Result<Vec<Item>> {
+    mut visit: impl FnMut(&Passed<'_>) -> Result<()>,
+) -> Result<()> {
     if ranks.is_empty() {
-        return Ok(Vec::new());
+        return Ok(());
     }
     let first = match direction {
         Direction::Forward => ranks.start,
         Direction::Reverse => tree.count() - 1 - ranks.start,
     };
     let mut cursor = tree.cursor_at(context, first, direction)?;
-    // The count comes from the record, which may be corrupt.
-    let mut items = Vec::with_capacity(
-        (ranks.end - ranks.start)
-            .min(LONG_RUN_COUNT)
-            .try_into()
-            .unwrap_or(0),
-    );
     for _ in ranks {
-        let entry = cursor.pass_existing()?;
-        items.push((set.name_of(context, &entry)?, score_of(entry.key)?));
+        visit(&cursor.pass_existing()?)?;
     }
-    Ok(items)
+    Ok(())
 }
 
 /// The entries of the tree in `span`. It reads nothing before the first is asked for.

@@ -25,7 +25,9 @@ pub(super) fn range_by(
 }
 
 pub(super) fn zrangestore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let items = Query::parse(&arguments[3..], None, true)?.run(context, &arguments[2])?;
+    let query = Query::parse(&arguments[3..], None, true)?;
+    let set = SortedSet::open(context, &arguments[2])?;
+    let items = query.run(context, &set)?;
     store(context, &arguments[1], items, "zrangestore")
 }
 
@@ -61,7 +63,14 @@ fn range(
 ) -> Result<Reply> {
     let query = Query::parse(&arguments[2..], form, false)?;
     let with_scores = query.with_scores;
-    let items = query.run(context, &arguments[1])?;
+    let set = SortedSet::open(context, &arguments[1])?;
+    if let (Bounds::Ranks(start, stop), false) = (&query.bounds, with_scores)
+        && let ranks = index_range(*start, *stop, set.count())
+        && let Some(reply) = set.reply_if_paged(context, ranks, query.direction)?
+    {
+        return Ok(reply);
+    }
+    let items = query.run(context, &set)?;
     Ok(items_reply(context, items, with_scores))
 }
 
@@ -129,8 +138,7 @@ impl Query {
         })
     }
 
-    fn run(self, context: &mut Context<'_>, key: &Bytes) -> Result<Vec<Item>> {
-        let set = SortedSet::open(context, key)?;
+    fn run(self, context: &Context<'_>, set: &SortedSet) -> Result<Vec<Item>> {
         if let Bounds::Ranks(start, stop) = self.bounds
             && let ranks = index_range(start, stop, set.count())
             && let Some(items) = set.read_ranks_if_paged(context, ranks, self.direction)?
@@ -138,7 +146,7 @@ impl Query {
             return Ok(items);
         }
         let is_count_exact = matches!(self.bounds, Bounds::Ranks(..));
-        let (span, count) = self.bounds.locate(context, &set, self.direction)?;
+        let (span, count) = self.bounds.locate(context, set, self.direction)?;
         if is_count_exact {
             set.require_reads(context, count)?;
         }
@@ -147,7 +155,7 @@ impl Query {
         } else {
             0
         };
-        let span = skip(context, &set, span, self.direction, self.offset - walked)?;
+        let span = skip(context, set, span, self.direction, self.offset - walked)?;
         let mut items = set.items(context, span, self.direction).fuse();
         for _ in 0..walked {
             items.next().transpose()?;
