@@ -3,13 +3,15 @@
 //! These are the record of each command's key and, in a run of commands on one large collection, the
 //! row of the first member. A wrong guess costs only time: no result and no charge depends on it.
 
+use bytes::Bytes;
+
 use crate::collection::Collection;
 use crate::collection::members::{MEMBERS, hash_bytes, hash_of, short_name};
 use crate::command::{Command, Group};
 use crate::context::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
-use crate::layout::{RECORD, StackKey, take_varint};
+use crate::layout::{RECORD, StackKey, record_key, take_varint};
 use crate::table::{Flag, Keys};
-use crate::{Kind, Store, Value};
+use crate::{Kind, Row, Store, Value};
 
 /// The commands that are prefetched together. Their rows stay in the first-level cache.
 pub const COMMAND_COUNT: usize = 16;
@@ -94,16 +96,18 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Passes the rows of the first [`COMMAND_COUNT`] targets to [`Store::prefetch`].
-pub fn prefetch<'a>(store: &dyn Store, targets: impl Iterator<Item = Target<'a>>) {
+/// Passes the rows of the first [`COMMAND_COUNT`] targets to [`Store::prefetch`]. Returns the
+/// record of a run of commands on one key, if it has read one.
+pub fn prefetch<'a>(store: &dyn Store, targets: impl Iterator<Item = Target<'a>>) -> Option<Row> {
     let (mut all, mut count) = ([Target::default(); COMMAND_COUNT], 0);
     for (place, target) in all.iter_mut().zip(targets) {
         (*place, count) = (target, count + 1);
     }
-    prefetch_all(store, &all[..count]);
+    prefetch_all(store, &all[..count])
 }
 
-fn prefetch_all(store: &dyn Store, targets: &[Target<'_>]) {
+fn prefetch_all(store: &dyn Store, targets: &[Target<'_>]) -> Option<Row> {
+    let mut shared = None;
     let mut rows = RowKeys {
         bytes: Vec::with_capacity(USUAL_ROW_KEY_BYTES * COMMAND_COUNT),
         ..RowKeys::default()
@@ -114,7 +118,11 @@ fn prefetch_all(store: &dyn Store, targets: &[Target<'_>]) {
         if run.len() < COMMAND_COUNT_MIN || members.clone().count() < COMMAND_COUNT_MIN {
             rows.bytes.extend_from_slice(&[RECORD, database]);
             rows.end_with(key);
-        } else if let Some(prefix) = prefix_of_member_rows(store, database, key) {
+        } else if let Ok(Some(record)) = store.get(&StackKey::of_record(database, key)) {
+            shared.get_or_insert_with(|| (record_key(database, key), record.clone()));
+            let Some(prefix) = prefix_of_member_rows(database, key, record) else {
+                continue;
+            };
             for name in members {
                 rows.bytes.extend_from_slice(&prefix);
                 rows.bytes.push(MEMBERS);
@@ -127,11 +135,11 @@ fn prefetch_all(store: &dyn Store, targets: &[Target<'_>]) {
         let places = rows.bounds[..=rows.count].windows(2);
         store.prefetch(&mut places.map(|place| &rows.bytes[place[0]..place[1]]));
     }
+    shared
 }
 
 /// The prefix of a collection's rows, if each member has one.
-fn prefix_of_member_rows(store: &dyn Store, database: u8, key: &[u8]) -> Option<bytes::Bytes> {
-    let record = store.get(&StackKey::of_record(database, key)).ok()??;
+fn prefix_of_member_rows(database: u8, key: &[u8], record: Bytes) -> Option<Bytes> {
     let value = Value::decode(record).ok()?;
     let (prefix, count) = Collection::rows_of(database, key, &value).ok()??;
     let paged_count_max = match value.kind {

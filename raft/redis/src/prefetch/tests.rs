@@ -2,12 +2,10 @@
 
 use std::cell::RefCell;
 
-use bytes::Bytes;
 use kelp_wire::RespVersion;
 use proptest::prelude::*;
 
 use super::*;
-use crate::layout::record_key;
 use crate::testing::{Server, split};
 use crate::{Direction, MemoryStore, Request, Result, Rows, Span};
 

@@ -98,7 +98,8 @@ impl StateView {
         output: &mut BytesMut,
     ) -> std::result::Result<Option<ReadOutcome>, NotCached> {
         let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
-        let (store, start) = (CachedStore::new(self.engine(), WORK_MAX), output.len());
+        let (mut store, start) = (CachedStore::new(self.engine(), WORK_MAX), output.len());
+        store.shared_record = self.shared_record.get().map(Box::as_ref);
         let result = catch_unwind(AssertUnwindSafe(|| {
             let mut environment = self.environment(time, seed);
             environment.work_max = WORK_MAX;
@@ -126,7 +127,11 @@ impl StateView {
     /// Prepares the lookups of the next commands; see [`kelp_redis::prefetch`].
     #[doc(hidden)]
     pub fn prefetch<'a>(&self, targets: impl Iterator<Item = Target<'a>>) {
-        prefetch(self.engine(), targets);
+        if let Some(record) = prefetch(self.engine(), targets)
+            && record.1.len() < LARGE_VALUE_BYTES
+        {
+            self.shared_record.get_or_init(|| Box::new(record));
+        }
     }
 
     fn execute_on(
@@ -163,8 +168,11 @@ impl StateView {
 }
 
 /// Like [`StateView::prefetch`], on a view of the engine. It never blocks.
-pub(crate) fn prefetch<'a>(view: &ReadView, targets: impl Iterator<Item = Target<'a>>) {
-    kelp_redis::prefetch::prefetch(&CachedStore::new(view, WORK_MAX), targets);
+pub(crate) fn prefetch<'a>(
+    view: &ReadView,
+    targets: impl Iterator<Item = Target<'a>>,
+) -> Option<Row> {
+    kelp_redis::prefetch::prefetch(&CachedStore::new(view, WORK_MAX), targets)
 }
 
 /// Whether the request is one command that at most copies a value into its reply, such as TTL.
@@ -184,6 +192,7 @@ fn only_shares(command: &Command) -> bool {
 /// A read view of the engine that fails where it would block or take long.
 struct CachedStore<'a> {
     view: &'a ReadView,
+    shared_record: Option<&'a Row>,
     work_max: u64,
     /// The length of the largest value that a lookup has found, if it is large.
     large_bytes: Cell<u64>,
@@ -195,11 +204,18 @@ impl<'a> CachedStore<'a> {
     fn new(view: &'a ReadView, work_max: u64) -> Self {
         Self {
             view,
+            shared_record: None,
             work_max,
             large_bytes: Cell::new(0),
             deleted_count: Cell::new(0),
             failure: Cell::new(None),
         }
+    }
+
+    #[inline]
+    fn shared(&self, key: &[u8]) -> Option<&Bytes> {
+        let (shared, record) = self.shared_record?;
+        (shared[..] == *key).then_some(record)
     }
 
     fn range(&self, span: Span, direction: Direction) -> RangeIterator {
@@ -230,6 +246,9 @@ impl<'a> CachedStore<'a> {
 
 impl Store for CachedStore<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        if let Some(record) = self.shared(key) {
+            return Ok(Some(record.clone()));
+        }
         match self.view.get_cached(key) {
             Cached::Hit(Some(value)) if value.len() >= LARGE_VALUE_BYTES => {
                 let bytes = value.len() as u64;
@@ -246,6 +265,10 @@ impl Store for CachedStore<'_> {
     }
 
     fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if let Some(record) = self.shared(key) {
+            read(record);
+            return Ok(());
+        }
         if self.view.with_cached_value(key, read) {
             return Ok(());
         }

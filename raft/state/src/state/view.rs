@@ -86,6 +86,8 @@ pub struct StateView {
     applied: OnceLock<Option<AppliedRecord>>,
     /// The feature version, read on first use.
     features: OnceLock<u32>,
+    /// The record that the reads of a pipeline share, so that they take no lock for it.
+    pub(super) shared_record: OnceLock<Box<kelp_redis::Row>>,
     /// The replicated time of the read request, if known.
     pub(super) asked_at: StampMillis,
     /// The last revision before this view, if it ends within an entry.
@@ -100,6 +102,7 @@ impl StateView {
             view,
             applied: OnceLock::new(),
             features: OnceLock::new(),
+            shared_record: OnceLock::new(),
             asked_at: StampMillis::default(),
             ends_at: None,
         }

@@ -101,10 +101,15 @@ struct Newest {
 
 impl SlowLog {
     /// Records a request if it was slow or major.
+    #[inline]
     pub(crate) fn note(&self, request: Answered<'_>, ended: Monotonic) {
-        if request.took < SLOW && !request.is_major {
-            return;
+        if request.took >= SLOW || request.is_major {
+            self.add(request, ended);
         }
+    }
+
+    #[cold]
+    fn add(&self, request: Answered<'_>, ended: Monotonic) {
         let mut newest = lock(&self.newest);
         let newest = if request.is_major {
             &mut newest.major

@@ -112,6 +112,7 @@ fn a_thousand_elements_are_within_the_budget_and_many_more_are_not() {
         for line in [
             "hgetall h",
             "zrange z 0 -1 withscores",
+            "zrevrange z 1 -2",
             "xrange x - +",
             "smembers s",
             "lrange l 0 999",
@@ -167,5 +168,18 @@ fn one_large_value_is_no_work_for_a_command_that_only_shares_it() {
     }
     for line in ["bitcount a", "dump a", "mget a b", "mget a a"] {
         assert_eq!(cached(&view, line), Err(NotCached::TooLong), "{line}");
+    }
+}
+
+#[test]
+fn the_record_that_a_prefetch_keeps_serves_only_its_key_and_database() {
+    let script = "redis.call('hset', 'a', 'f', 1) redis.call('hset', 'b', 'f', 2) \
+        redis.call('select', 1) redis.call('hset', 'a', 'f', 3)";
+    for database in [0, 1] {
+        let view = with_script(PAGES_FEATURES, script);
+        let target = kelp_redis::prefetch::Target::of_command(database, &[b"hget", b"a", b"f"]);
+        view.prefetch([target.unwrap(); 3].into_iter());
+        assert_eq!(cached(&view, "hget a f"), Ok(Reply::bulk("1")));
+        assert_eq!(cached(&view, "hget b f"), Ok(Reply::bulk("2")));
     }
 }
