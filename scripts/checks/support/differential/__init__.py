@@ -1,0 +1,1 @@
+"""The commands that the check `differential` sends to both servers."""
