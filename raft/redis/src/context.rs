@@ -24,7 +24,7 @@ use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    COSTS_FEATURES, Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request,
+    Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, PARTS_FEATURES, Reply, Request,
     Result, Store,
 };
 
@@ -100,7 +100,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: COSTS_FEATURES,
+            features: PARTS_FEATURES,
             user_id: 0,
             database,
             version: RespVersion::V2,

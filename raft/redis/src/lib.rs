@@ -118,3 +118,6 @@ pub const RELAY_FEATURES: u32 = 18;
 
 /// The feature version that makes large keys cheaper in use.
 pub const COSTS_FEATURES: u32 = 19;
+
+/// The feature version in which RESTORE divides the groups of a stream, and ZSCAN a small tree.
+pub const PARTS_FEATURES: u32 = 20;

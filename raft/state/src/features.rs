@@ -26,6 +26,7 @@
 //! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
 //! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
 //! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables; the peer message `holds` |
+//! | 20 | the changes of RESTORE and ZSCAN that `docs/formats/redis.md` lists for it |
 
 use kelp_storage::SstableFormat;
 
@@ -139,6 +140,9 @@ pub const RELAY_FEATURES: u32 = kelp_redis::RELAY_FEATURES;
 
 /// The feature version that makes large keys cheaper in use.
 pub const COSTS_FEATURES: u32 = kelp_redis::COSTS_FEATURES;
+
+/// The feature version in which RESTORE divides the groups of a stream, and ZSCAN a small tree.
+pub const PARTS_FEATURES: u32 = kelp_redis::PARTS_FEATURES;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

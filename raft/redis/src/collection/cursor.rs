@@ -10,7 +10,10 @@ use bytes::Bytes;
 use super::Collection;
 use super::members::{HASH_END, hash_of};
 use crate::arguments::{integer, keyword, next};
-use crate::{COSTS_FEATURES, Context, Error, Glob, Kind, RELEASE_0_3_FEATURES, Reply, Result, Row};
+use crate::{
+    COSTS_FEATURES, Context, Error, Glob, Kind, PARTS_FEATURES, RELEASE_0_3_FEATURES, Reply,
+    Result, Row,
+};
 
 /// The members that a page visits without COUNT, as in Redis.
 const COUNT_DEFAULT: u64 = 10;
@@ -85,8 +88,10 @@ fn page_from_tree(
 ) -> Result<Option<(u64, Vec<Row>)>> {
     let is_whole =
         cursor == 0 && set.count <= count.max(context.environment.inline_count_max as u64);
+    let is_small = set.count <= TREE_COUNT_MAX.min(TREE_PAGES_MAX.saturating_mul(count))
+        && context.has_features(PARTS_FEATURES);
     if set.kind != Kind::SortedSet
-        || !(is_whole || set.count <= TREE_COUNT_MAX.min(TREE_PAGES_MAX * count))
+        || !(is_whole || is_small)
         || set.whole_tree().is_none()
         || !context.has_features(COSTS_FEATURES)
     {

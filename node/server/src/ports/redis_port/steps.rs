@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{COSTS_FEATURES, ReplyStatus};
+use kelp_raft::{COSTS_FEATURES, PARTS_FEATURES, ReplyStatus};
 use kelp_redis::command::{Command, Staging};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::rdb::split_payload;
@@ -184,7 +184,7 @@ async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
 
 /// Sends the payload in parts. An empty one ends them.
 async fn restore(context: &RedisContext, mut step: Call) -> Result<Option<Executed>> {
-    if context.replica().raft.features() < COSTS_FEATURES {
+    if context.replica().raft.features() < PARTS_FEATURES {
         return Ok(None);
     }
     // It limits the memory of the parts.

@@ -466,6 +466,9 @@ fn a_group_and_its_consumer_continue_in_the_next_part() {
         };
         let parts = crate::rdb::split_payload(&payload).unwrap();
         assert_eq!(parts.len(), part_count);
+        let mut old = server.clone();
+        old.features = crate::PARTS_FEATURES - 1;
+        assert!(matches!(restore_parts(&mut old, &parts), Reply::Error(_)));
         assert_eq!(restore_parts(&mut server, &parts), Reply::ok());
         assert!(server.outcome("dump b").reply.eq(&Reply::Bulk(payload)));
         assert_eq!(server.run("xinfo groups b"), server.run("xinfo groups a"));

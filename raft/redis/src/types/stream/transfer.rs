@@ -9,7 +9,8 @@ use super::id::ALL;
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::{
-    ConsumerImage, Context, Direction, Error, GroupImage, PendingImage, Result, StreamImage,
+    ConsumerImage, Context, Direction, Error, GroupImage, PARTS_FEATURES, PendingImage, Result,
+    StreamImage,
 };
 
 /// Rolls back what was written before the fault was found.
@@ -57,8 +58,9 @@ pub(crate) fn fill(
     stream.last_id = image.last_id;
     stream.max_deleted_id = image.max_deleted_id;
     stream.entries_added = image.entries_added;
+    let may_repeat = !is_first && context.has_features(PARTS_FEATURES);
     for group in image.groups {
-        fill_group(context, &mut stream, group, is_first)?;
+        fill_group(context, &mut stream, group, may_repeat)?;
     }
     *collection = *stream.into_collection(context)?;
     Ok(())
@@ -124,16 +126,16 @@ fn fill_group(
     context: &mut Context<'_>,
     stream: &mut Stream,
     image: GroupImage,
-    is_first: bool,
+    may_repeat: bool,
 ) -> Result<()> {
     let mut group = match Group::create(context, stream, &image.name)? {
         Some(group) => group,
-        None if is_first => return Err(INVALID),
-        None => Group::require(context, stream, &image.name)?,
+        None if may_repeat => Group::require(context, stream, &image.name)?,
+        None => return Err(INVALID),
     };
     (group.last_id, group.entries_read) = (image.last_id, image.entries_read);
     for image in image.consumers {
-        if !group.add_consumer(context, &image.name)? && is_first {
+        if !group.add_consumer(context, &image.name)? && !may_repeat {
             return Err(INVALID);
         }
         let consumer = group.consumer(context, &image.name)?;

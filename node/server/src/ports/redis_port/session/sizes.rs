@@ -3,7 +3,7 @@
 //! Such a command is dropped as it arrives and then gets an error, so its connection stays usable.
 //! RESTORE has limits of its own, because it must take each reply of DUMP.
 
-use kelp_raft::COSTS_FEATURES;
+use kelp_raft::PARTS_FEATURES;
 use kelp_redis::command::{Command, Staging};
 use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
@@ -71,7 +71,7 @@ pub(crate) fn begin_oversized(
         }
     }
     let failure = match step {
-        Err(RespError::BulkLength) if is_restore(input) && parts.features() >= COSTS_FEATURES => {
+        Err(RespError::BulkLength) if is_restore(input) && parts.features() >= PARTS_FEATURES => {
             let bytes_max = parts.context.port.budget.plan().restore_bytes_max();
             let limits = RespLimits {
                 argument_count_max: RESTORE_ARGUMENT_COUNT_MAX,

@@ -111,12 +111,14 @@ fn a_scan_of_few_pages_reads_no_row_of_a_name() {
     assert!(server.cost.0 < 10, "{:?}", server.cost);
     assert!(server.run("zscan z 0 count 299").contains(" *598 "));
     let mut old = server.clone();
-    old.features = crate::COSTS_FEATURES - 1;
+    old.features = crate::PARTS_FEATURES - 1;
     for cursor in [0_u64, 1 << 31, (1 << 32) - (1 << 26), 1 << 47, u64::MAX] {
         let line = format!("zscan z {cursor}");
         assert_eq!(server.run(&line), old.run(&line));
         assert!(server.cost.0 < 10, "{:?}", server.cost);
     }
+    old.run("zscan z 0");
+    assert!(old.cost.0 > 10, "{:?}", old.cost);
     server.run("zremrangebyrank z 100 -1");
     server.check_start("zscan z 0", "*2 $1 0 *200 ");
     assert!(server.cost.0 < 5, "{:?}", server.cost);
