@@ -10,6 +10,7 @@
 mod chunk;
 mod frame;
 mod huge_pages;
+mod lanes;
 mod prefetch;
 mod process;
 mod readers;
@@ -26,6 +27,7 @@ use memmap2::{MmapOptions, MmapRaw, UncheckedAdvice};
 pub use chunk::{Appender, Chunk};
 pub use frame::Frame;
 pub use huge_pages::{HUGE_PAGE_BYTES, advise_huge_pages};
+pub use lanes::matching_words;
 pub use prefetch::prefetch;
 pub use process::OwnProcess;
 pub use readers::{announce, announced, withdraw};

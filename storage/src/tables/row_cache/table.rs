@@ -3,7 +3,7 @@
 //! An entry has only four bytes, so that the table of many rows stays in the CPU cache. The caller
 //! therefore compares the id in the row, and fills a larger table from the rows.
 
-use kelp_mapped::prefetch;
+use kelp_mapped::{matching_words, prefetch};
 
 use crate::base::codec::{index, long};
 
@@ -59,7 +59,7 @@ impl Table {
         let mut at = self.home(id);
         for _ in 0..self.buckets.len() {
             let bucket = &self.buckets[at];
-            let mut matches = bucket.matches(tag(id), !POSITION_MASK);
+            let mut matches = matching_words(&bucket.entries, tag(id), !POSITION_MASK);
             while matches != 0 {
                 let position = bucket.entries[matches.trailing_zeros() as usize] & POSITION_MASK;
                 if is_wanted(position) {
@@ -104,7 +104,7 @@ impl Table {
     fn entry(&mut self, id: u64, wanted: u32, passed: i32) -> &mut u32 {
         let mut at = self.home(id);
         for _ in 0..self.buckets.len() {
-            let matches = self.buckets[at].matches(wanted, u32::MAX);
+            let matches = matching_words(&self.buckets[at].entries, wanted, u32::MAX);
             if matches != 0 {
                 return &mut self.buckets[at].entries[matches.trailing_zeros() as usize];
             }
@@ -123,18 +123,6 @@ impl Table {
     #[inline]
     fn after(&self, at: usize) -> usize {
         (at + 1) % self.buckets.len()
-    }
-}
-
-impl Bucket {
-    /// One bit for each entry whose bits of `mask` are `wanted`. It has no branch to mispredict.
-    #[inline]
-    fn matches(&self, wanted: u32, mask: u32) -> u32 {
-        let mut matches = 0;
-        for at in 0..BUCKET_ENTRIES {
-            matches |= u32::from(self.entries[at] & mask == wanted) << at;
-        }
-        matches
     }
 }
 
