@@ -431,6 +431,12 @@ fn long_varint(bytes: &[u8]) -> Option<(u64, usize)> {
     None
 }
 
+/// The length of what `put_sized` appends.
+#[inline]
+pub(crate) fn sized_bytes(bytes: &[u8]) -> usize {
+    varint_bytes(bytes.len() as u64) + bytes.len()
+}
+
 /// Appends bytes with their length.
 pub(crate) fn put_sized(out: &mut impl BufMut, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);

@@ -11,7 +11,8 @@ use super::Collection;
 use super::members::{HASH_BYTES, MEMBERS, NAME_BYTES_MAX, hash_bytes, hash_of, short_name};
 use super::tree::{Cursor, Entry, Passed, Tree};
 use crate::layout::{
-    StackKey, copied, join, put_sized, put_varint, take_sized, take_slice, take_varint,
+    StackKey, copied, join, put_sized, put_varint, sized_bytes, take_sized, take_slice,
+    take_varint, varint_bytes,
 };
 use crate::{Context, Direction, Error, Kind, Result, Row};
 
@@ -61,9 +62,10 @@ impl Paging {
         self.tree.read(bytes)
     }
 
-    /// A little more than `encode_into` appends.
-    pub(super) fn estimated_bytes(&self) -> usize {
-        14 + self.rows_from.as_ref().map_or(0, Bytes::len) + self.tree.encoded_bytes_max()
+    /// The length of what `encode_into` appends.
+    pub(super) fn encoded_bytes(&self) -> usize {
+        let rows_from_bytes = 1 + self.rows_from.as_deref().map_or(0, sized_bytes);
+        varint_bytes(self.maintained_at) + rows_from_bytes + self.tree.encoded_bytes()
     }
 
     pub(super) fn encode_into(&self, out: &mut Vec<u8>) {

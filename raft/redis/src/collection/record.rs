@@ -8,7 +8,8 @@ use super::Collection;
 use super::inline::Inline;
 use super::paging::Paging;
 use crate::layout::{
-    HEAD_BYTES, Head, StackKey, copied, put_sized, put_varint, take_slice, take_varint,
+    HEAD_BYTES, Head, StackKey, copied, put_sized, put_varint, sized_bytes, take_slice,
+    take_varint, varint_bytes,
 };
 use crate::types::hash;
 use crate::{Context, Error, Kind, Result, Value};
@@ -130,16 +131,18 @@ impl Collection {
     #[inline]
     pub(super) fn encode_after(&self, head: &[u8]) -> Bytes {
         let inline = self.inline.encoded();
-        let paging_bytes = self.paging.as_ref().map_or(0, Paging::estimated_bytes);
-        let mut out =
-            Vec::with_capacity(head.len() + 24 + self.header.len() + inline.len() + paging_bytes);
-        out.extend_from_slice(head);
-        put_varint(&mut out, self.id);
         let count = if self.is_inline() {
             self.inline.count() as u64
         } else {
             self.count
         };
+        let numbers_bytes = varint_bytes(self.id) + varint_bytes(count) + 1;
+        let rest_bytes = inline.len() + self.paging.as_ref().map_or(0, Paging::encoded_bytes);
+        // `Bytes` would allocate again for a vector with spare capacity.
+        let mut out =
+            Vec::with_capacity(head.len() + numbers_bytes + sized_bytes(&self.header) + rest_bytes);
+        out.extend_from_slice(head);
+        put_varint(&mut out, self.id);
         put_varint(&mut out, count);
         out.push(self.flags);
         put_sized(&mut out, &self.header);
@@ -147,6 +150,7 @@ impl Collection {
         if let Some(paging) = &self.paging {
             paging.encode_into(&mut out);
         }
-        out.into()
+        debug_assert_eq!(out.len(), out.capacity(), "the length is exact");
+        out.into_boxed_slice().into()
     }
 }

@@ -15,7 +15,7 @@ mod tests;
 
 use bytes::Bytes;
 
-use crate::layout::{StackKey, copied, put_varint, take_varint};
+use crate::layout::{StackKey, copied, put_varint, take_varint, varint_bytes};
 use crate::{Context, Result};
 pub(crate) use cursor::{Cursor, Passed, ROW_KEY_BYTES};
 pub(crate) use page::Entry;
@@ -74,9 +74,12 @@ impl Tree {
         out.extend_from_slice(self.root.bytes());
     }
 
-    /// At least what `encode_into` appends.
-    pub(super) fn encoded_bytes_max(&self) -> usize {
-        24 + self.root.bytes().len()
+    /// The length of what `encode_into` appends.
+    pub(super) fn encoded_bytes(&self) -> usize {
+        varint_bytes(self.count)
+            + varint_bytes(self.last_number)
+            + varint_bytes(self.detached)
+            + self.root.len()
     }
 
     pub(crate) fn count(&self) -> u64 {

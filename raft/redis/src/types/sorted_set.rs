@@ -5,6 +5,7 @@
 
 mod add;
 mod bounds;
+mod changes;
 mod combine;
 mod index;
 mod layout;

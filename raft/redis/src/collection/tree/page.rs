@@ -130,10 +130,14 @@ impl<B: Deref<Target = [u8]>> Page<B> {
     /// A link, and where its count is in the page.
     #[inline]
     pub(super) fn link_with_offset(&self, index: usize) -> Result<(Link, usize)> {
-        let link = Link::decode(self.entry(index)?.1)?;
+        let (ends, data) = self.parts();
+        let end = offset_of(ends, index + 1).ok_or(BAD_PAGE)?;
+        let value = data
+            .get(..end)
+            .and_then(<[u8]>::last_chunk::<{ Link::BYTES }>);
         Ok((
-            link,
-            self.data_start() + self.offset_of(index + 1)? - NUMBER_BYTES,
+            Link::decode(value.ok_or(BAD_PAGE)?)?,
+            self.data_start() + end - NUMBER_BYTES,
         ))
     }
 
@@ -209,7 +213,7 @@ impl PageRef<'_> {
         let (ends, data) = self.parts();
         let (mut high, wanted) = (ends.len(), first_word(key));
         while low < high {
-            let middle = low + (high - low) / 2;
+            let middle = (low + high) >> 1;
             // Keys start with a score or a hash, so their first bytes nearly always decide.
             let order = match first_word_at(ends, data, middle) {
                 Some(word) if word < wanted => Ordering::Less,

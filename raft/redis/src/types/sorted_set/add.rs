@@ -1,10 +1,8 @@
 //! ZADD and ZINCRBY. GEOADD adds its members the same way.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
-use super::layout::Change;
+use super::changes::{Change, Changes};
 use super::{Item, SortedSet};
 use crate::arguments::{float, is};
 use crate::{Context, Error, Reply, Result};
@@ -54,6 +52,9 @@ fn add_pairs(context: &mut Context<'_>, arguments: &[Bytes], increments: bool) -
             "ERR INCR option supports a single increment-element pair",
         ));
     }
+    if let [score, name] = pairs {
+        return options.add(context, &arguments[1], &[(name.clone(), float(score)?)]);
+    }
     let items = pairs
         .chunks(2)
         .map(|pair| Ok((pair[1].clone(), float(&pair[0])?)));
@@ -64,7 +65,9 @@ impl AddOptions {
     /// Reads leading options and returns the rest. GT, LT and INCR need `has_scores`.
     pub(crate) fn parse(mut arguments: &[Bytes], has_scores: bool) -> (Self, &[Bytes]) {
         let mut options = Self::default();
-        while let [word, rest @ ..] = arguments {
+        while let [word, rest @ ..] = arguments
+            && word.first().is_some_and(u8::is_ascii_alphabetic)
+        {
             match word {
                 _ if is(word, "nx") => options.only_new = true,
                 _ if is(word, "xx") => options.only_existing = true,
@@ -87,7 +90,7 @@ impl AddOptions {
         items: &[Item],
     ) -> Result<Reply> {
         let set = SortedSet::open(context, key)?;
-        let mut changes = BTreeMap::<_, Change>::new();
+        let mut changes = Changes::default();
         let (mut count, mut new) = (0, None);
         for (name, score) in items {
             let (old, current) = match changes.get(name) {
@@ -106,7 +109,7 @@ impl AddOptions {
             ("zadd", Reply::Integer(count))
         };
         if !changes.is_empty() {
-            set.change(context, &changes, event)?;
+            set.change(context, &changes.sorted(), event)?;
         }
         Ok(reply)
     }

@@ -2,11 +2,11 @@
 //!
 //! Inline elements are names with encoded scores, in ascending order.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::changes::Change;
 use super::order::{Batch, Items, Order, visit_ranks};
 use super::position::{self, SCORE_BYTES, score_of};
 use super::{Item, LONG_RUN_COUNT, charge_sort};
@@ -32,13 +32,6 @@ pub(crate) struct SortedSet {
     pub(super) collection: Box<Collection>,
     /// `None` while it is inline.
     order: Option<Order>,
-}
-
-/// A member's score before and after a command; `None` if it is absent.
-#[derive(Clone, Copy)]
-pub(super) struct Change {
-    pub(super) old: Option<f64>,
-    pub(super) new: Option<f64>,
 }
 
 impl SortedSet {
@@ -154,11 +147,11 @@ impl SortedSet {
         })
     }
 
-    /// Changes members by name.
+    /// Changes members, whose names ascend.
     pub(super) fn change(
         mut self,
         context: &mut Context<'_>,
-        changes: &BTreeMap<&Bytes, Change>,
+        changes: &[(&Bytes, Change)],
         event: &'static str,
     ) -> Result<()> {
         charge_sort(context, changes.len())?;
@@ -185,7 +178,7 @@ impl SortedSet {
             }
         }
         order.apply(context, set, batch)?;
-        set.flags |= flags_for(set.count, changes.keys().map(|name| &name[..]));
+        set.flags |= flags_for(set.count, changes.iter().map(|(name, _)| &name[..]));
         self.save(context, event)
     }
 
@@ -387,9 +380,9 @@ pub(crate) fn extend(
 fn change_inline(
     context: &mut Context<'_>,
     set: &mut Collection,
-    changes: &BTreeMap<&Bytes, Change>,
+    changes: &[(&Bytes, Change)],
 ) -> Result<()> {
-    if let (1, Some((name, change))) = (changes.len(), changes.first_key_value()) {
+    if let [(name, change)] = changes {
         let mut inline = set.inline.clone();
         if let Some((index, _)) = change.old.and_then(|_| inline.find(name)) {
             inline.remove(index);
@@ -404,10 +397,13 @@ fn change_inline(
             return Ok(());
         }
     }
-    let new = |(name, change): (&&Bytes, &Change)| Some(((*name).clone(), change.new?));
+    let new = |(name, change): &(&Bytes, Change)| Some(((*name).clone(), change.new?));
     let items: Vec<_> = changes.iter().filter_map(new).collect();
-    let old = set.inline.clone();
-    let stays = |name: &[u8]| !changes.contains_key(&old.share(name));
+    let stays = |name: &[u8]| {
+        changes
+            .binary_search_by(|(own, _)| own[..].cmp(name))
+            .is_err()
+    };
     extend_inline(context, set, &stays, &items)
 }
 

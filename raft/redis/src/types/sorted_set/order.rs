@@ -187,7 +187,9 @@ impl Order {
         set: &mut Collection,
         mut batch: Batch,
     ) -> Result<()> {
-        if !batch.paged_added.is_empty() {
+        if let [(position, value)] = &batch.paged_added[..] {
+            set.tree_mut().put(context, &[(position, value)])?;
+        } else if !batch.paged_added.is_empty() {
             batch.paged_added.sort_unstable();
             set.tree_mut()
                 .put(context, &entries_of(&batch.paged_added))?;

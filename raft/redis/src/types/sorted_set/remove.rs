@@ -1,12 +1,10 @@
 //! The commands that remove members: by name, by range, and from an end.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use kelp_wire::RespVersion;
 
 use super::bounds::{Bounds, By};
-use super::layout::Change;
+use super::changes::{Change, Changes};
 use super::position::ALL;
 use super::{Item, LONG_RUN_COUNT, SortedSet, items_reply, pair};
 use crate::Direction::{self, Forward, Reverse};
@@ -16,16 +14,16 @@ use crate::{Context, Error, Kind, Reply, Result};
 
 pub(super) fn zrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = SortedSet::open(context, &arguments[1])?;
-    let mut changes = BTreeMap::new();
+    let mut changes = Changes::default();
     for name in &arguments[2..] {
         if let old @ Some(_) = set.score(context, name)? {
             changes.insert(name, Change { old, new: None });
         }
     }
     if !changes.is_empty() {
-        set.change(context, &changes, "zrem")?;
+        set.change(context, &changes.sorted(), "zrem")?;
     }
-    Ok(Reply::count(changes.len()))
+    Ok(Reply::count(changes.count()))
 }
 
 pub(super) fn zmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
