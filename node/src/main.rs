@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use kelp_allocator::Releasing;
-use mimalloc::MiMalloc;
+use kelp_allocator::{Mimalloc, Releasing};
 
 /// Buffers are often freed by another thread than the one that allocated them, which is slow in the
 /// allocator of the C library.
 #[global_allocator]
-static ALLOCATOR: Releasing<MiMalloc> = Releasing(MiMalloc);
+static ALLOCATOR: Releasing<Mimalloc> = Releasing(Mimalloc);
 
 fn main() -> ExitCode {
     kelp_command::system::prepare_process();

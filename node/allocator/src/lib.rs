@@ -4,10 +4,13 @@
 //! hundred more. A reply is allocated by the thread that reads it and freed by the one that sends
 //! it, so each reading thread would keep up to a hundred replies resident (docs/adr/0040).
 
+mod mimalloc;
 mod system;
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+pub use mimalloc::Mimalloc;
 
 /// A smaller block is never released: its page faults would cost more than its memory is worth.
 pub const RELEASED_BYTES_MIN: usize = 128 << 10;
