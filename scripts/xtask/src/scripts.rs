@@ -59,7 +59,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("other-systems", "The workspace compiles for macOS, and kelp-client for Windows"),
         script("packages KELP", "The archive and the Debian package, under systemd"),
         script("planted-bugs [OPTIONS]", "The simulator must find each planted bug"),
-        script("port-instructions KELP [OTHER]", "The instructions of GET, SET and HSET, under valgrind"),
+        script("port-instructions KELP [OTHER]", "The instructions of the common commands, under valgrind"),
         script("portable KELP", "`kelp dev` and its faults on the code for other systems than Linux"),
         script("production ARCHIVE", "The commands of the production page"),
         script("program", "The `kelp` in the PATH runs a cluster"),
