@@ -2,7 +2,7 @@
 //!
 //! After a sleep the processor's caches are cold, and a wake-up costs far more than the work of a
 //! task. Nodes whose wall clocks agree have the same ticks, so their heartbeats also arrive while
-//! they are awake (docs/adr/0087). Nothing but processor time depends on that.
+//! they are awake (docs/adr/0086). Nothing but processor time depends on that.
 
 use std::time::Duration;
 
