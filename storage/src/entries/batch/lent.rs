@@ -24,15 +24,18 @@ pub(crate) trait Operations {
     #[inline]
     fn lend(&self) -> impl Iterator<Item = Lent<'_>> + Clone {
         let (mut encoded, mut others) = self.split();
-        std::iter::from_fn(move || {
-            if encoded.is_empty() {
-                return others.next();
-            }
-            let mut reader = Reader::new(encoded);
-            let operation = Lent::decode(&mut reader).expect("the batch has encoded it");
-            encoded = reader.rest();
-            Some(operation)
-        })
+        std::iter::from_fn(
+            #[inline(always)]
+            move || {
+                if encoded.is_empty() {
+                    return others.next();
+                }
+                let mut reader = Reader::new(encoded);
+                let operation = Lent::decode(&mut reader).expect("the batch has encoded it");
+                encoded = reader.rest();
+                Some(operation)
+            },
+        )
     }
 
     /// Whether the caller gave slices to copy, and not buffers to keep.

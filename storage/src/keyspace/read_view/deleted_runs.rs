@@ -125,8 +125,16 @@ impl DeletedRuns {
         let mut state = lock(&self.state);
         let before = SequenceNumber::new(first.get().saturating_sub(1));
         state.noted_from.get_or_insert(before);
+        // Most puts lie outside all runs, and a cut only shrinks those.
+        let extent = state.extent();
         for (sequence, operation) in (first.get()..).zip(operations.lend()) {
             if operation.is_put() {
+                if extent
+                    .as_ref()
+                    .is_some_and(|(start, end)| **start <= *operation.key && *operation.key < **end)
+                {
+                    state.cut(operation.key);
+                }
                 state.note_put(SequenceNumber::new(sequence), operation.key);
             }
         }
@@ -138,6 +146,12 @@ impl DeletedRuns {
 }
 
 impl State {
+    /// From the start of the first run to the end of the last.
+    fn extent(&self) -> Option<(Bytes, Bytes)> {
+        let (first, last) = (self.runs.first_key_value()?, self.runs.last_key_value()?);
+        Some((first.0.clone(), last.1.end.clone()))
+    }
+
     /// The run that contains `key`.
     fn run_of(&self, key: &[u8]) -> Option<(&Bytes, &Run)> {
         let up_to = (Bound::Unbounded, Bound::Included(key));
@@ -147,7 +161,6 @@ impl State {
 
     fn note_put(&mut self, sequence: SequenceNumber, key: &[u8]) {
         self.unused_puts += 1;
-        self.cut(key);
         if key.len() > KEY_BYTES_MAX {
             self.puts.clear();
             self.noted_from = Some(sequence);
