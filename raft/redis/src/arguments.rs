@@ -14,6 +14,7 @@ use crate::{DATABASE_COUNT, Error, Result};
 pub(crate) const SHOWN_BYTES_MAX: usize = 128;
 
 /// Whether the argument is `word` in any case.
+#[inline]
 pub fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }

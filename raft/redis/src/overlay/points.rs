@@ -11,7 +11,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::Span;
-use crate::layout::copied;
+use crate::layout::{RECORD, copied};
 
 /// An unused entry of the index.
 const FREE: usize = usize::MAX;
@@ -28,6 +28,8 @@ pub(super) struct Points {
     slots: Vec<Slot>,
     index: Vec<usize>,
     order: OnceCell<BTreeMap<Bytes, usize>>,
+    /// Where the last written record is, or was. A run of commands on one key finds it without a hash.
+    last_record: usize,
 }
 
 #[derive(Debug)]
@@ -65,7 +67,11 @@ impl Points {
         if self.is_empty() {
             return None;
         }
-        let position = self.index[self.find(key, hash_of(key))];
+        let position = if self.is_last_record(key) {
+            self.last_record
+        } else {
+            self.index[self.find(key, hash_of(key))]
+        };
         Some((position, self.slots.get(position)?.point.as_ref()?))
     }
 
@@ -81,11 +87,15 @@ impl Points {
 
     /// The position of `key`, which gets one if it is new.
     pub(super) fn position(&mut self, key: Key<'_>) -> usize {
+        if self.is_last_record(key.bytes()) {
+            return self.last_record;
+        }
         if self.index.len() < 2 * (self.len() + 1) {
             self.grow();
         }
         let hash = hash_of(key.bytes());
         let at = self.find(key.bytes(), hash);
+        let is_record = key.bytes().first() == Some(&RECORD);
         if self.index[at] == FREE {
             self.index[at] = self.len();
             let key = match key {
@@ -95,7 +105,19 @@ impl Points {
             let point = None;
             self.slots.push(Slot { key, hash, point });
         }
+        if is_record {
+            self.last_record = self.index[at];
+        }
         self.index[at]
+    }
+
+    #[inline]
+    fn is_last_record(&self, key: &[u8]) -> bool {
+        key.first() == Some(&RECORD)
+            && self
+                .slots
+                .get(self.last_record)
+                .is_some_and(|slot| slot.key == key)
     }
 
     /// Sets the point at a position, and returns the old one.
