@@ -76,6 +76,7 @@ pub(crate) use registry::Keyspaces;
 pub use snapshot::Snapshot;
 pub(crate) use sources::Sources;
 pub(crate) use transaction::recent_writes::WriteTracking;
+pub(crate) use transaction::turns::Turn;
 pub use write::atomic_batch::AtomicBatch;
 pub use write::logged::Logged;
 pub use write::written::Written;

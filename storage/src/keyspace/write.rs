@@ -184,12 +184,12 @@ impl Keyspace {
         options: WriteOptions,
     ) -> Result<(Written, Lsn), StorageError> {
         self.shared.control.check()?;
+        self.wait_for_turn(options)?;
         let Some(log) = &self.shared.log else {
             let guard = WriteGuard::lock(self, Seen::of(self), batch)?;
             guard.insert(batch, None);
             return Ok((guard.end(), Lsn::default()));
         };
-        self.wait_for_turn(options);
         let seen = Seen::of(self);
         if let Some(first) = batch.lend().next() {
             seen.sources.active().expect_insert(first.key);
@@ -273,7 +273,7 @@ pub(crate) fn write_atomically(
         keyspace.check_operations(part)?;
         keyspace.shared.control.check()?;
         keyspace.check_log(log)?;
-        keyspace.wait_for_turn(options);
+        keyspace.wait_for_turn(options)?;
         keyspace.throttle_write(log, &keyspace.sources(), options, part)?;
     }
     let mut logged = Logged {

@@ -17,9 +17,9 @@ use crate::disk::file_number::FileNumber;
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::subject::Subject;
+use crate::keyspace::{Keyspace, Turn};
 use crate::log::wal::group_commit::GroupCommit;
 use crate::tables::catalog::{Catalog, Committed, TableChange};
 use crate::tables::sstable::{BlockCache, EntryCursor, SstableReader};
@@ -29,6 +29,9 @@ use crate::upkeep::flush::TableOutput;
 
 /// The limit on flush attempts while concurrent writes keep refilling the memtable.
 const ROUNDS_MAX: usize = 100;
+
+/// Writes that began before a turn may cost its first rounds.
+const ROUNDS_PER_TURN: usize = 4;
 
 /// A bulk load of sorted entries, from [`Database::ingest`](crate::Database::ingest). Each byte is
 /// written once. [`finish`](Self::finish) makes all entries visible atomically; dropping the load
@@ -168,10 +171,11 @@ impl Ingest {
 
     /// Makes all entries visible and durable atomically, after all earlier writes. Waits for the
     /// memtables to be flushed, so that the load is newer, and blocks writers for one manifest
-    /// edit. Writers of a tree or hash keyspace that has entries also wait until the load is merged.
+    /// edit. If one wrote during that flush, they wait for a second one, as in a write stall.
+    /// Writers of a tree or hash keyspace that has entries also wait until the load is merged.
     ///
     /// # Errors
-    /// As for [`Keyspace::write_with`]; [`StorageError::Conflict`] when others write all the time. Nothing is visible then.
+    /// As for [`Keyspace::write_with`]. Nothing is visible then.
     pub fn finish(mut self) -> Result<(), StorageError> {
         if let Some(error) = self.aborted.take() {
             return Err(error);
@@ -220,7 +224,13 @@ impl Ingest {
         commit: impl FnOnce(&Version, Publish<'_>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         let keyspace = &self.keyspace;
-        for _ in 0..ROUNDS_MAX {
+        let (claimed, begun) = ([keyspace], self.parts.commits.now());
+        let mut turn = None;
+        for round in 0..ROUNDS_MAX {
+            if round % ROUNDS_PER_TURN == 1 {
+                let taken = self.parts.commits.now().saturating_duration_since(begun);
+                turn.replace(Turn::of_load(&claimed, taken));
+            }
             keyspace.flush_and_wait()?;
             // Before the writer lock, which a flush takes while it has this one.
             let has_store = StoreKind::of(keyspace.kind()).is_some();

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use kelp_storage::{Database, Keyspace, KeyspaceKind, WriteBatch};
+use kelp_storage::{Database, Keyspace, WriteBatch};
 
 use crate::process::ran_isolated;
 
@@ -42,7 +42,7 @@ fn readers_see_whole_batches_while_space_is_reused() {
     if ran_isolated("kinds::readers_see_whole_batches_while_space_is_reused") {
         return;
     }
-    for kind in [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash] {
+    for kind in crate::KINDS {
         let directory = tempfile::tempdir().unwrap();
         let open = || {
             let builder = Database::builder(&directory).memtable_bytes(64 << 10);

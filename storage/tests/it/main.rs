@@ -15,7 +15,12 @@ mod first_release;
 mod follow;
 mod kill;
 mod kinds;
+mod loads;
 mod locks;
 mod process;
 mod read_only;
 mod working_directory;
+
+use kelp_storage::KeyspaceKind;
+
+const KINDS: [KeyspaceKind; 3] = [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash];

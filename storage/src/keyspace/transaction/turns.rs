@@ -1,4 +1,4 @@
-//! Gives a transaction that keeps losing to other writers its turn.
+//! Gives a transaction or a bulk load that keeps losing to other writers its turn.
 //!
 //! After a few conflicts it claims its keyspaces, and other threads wait before they write to them.
 //! Claims are served in the order of their numbers, which is the same in all keyspaces. Each wait
@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
+use crate::base::error::StorageError;
 use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::base::sync::{Condvar, Mutex, MutexGuard, PoisonError, lock};
 use crate::keyspace::Keyspace;
@@ -34,10 +35,12 @@ pub(crate) struct Turns {
 struct Claim {
     thread: ThreadId,
     wait_max: Duration,
+    /// Any write defeats a load, so one that may not wait is refused.
+    is_load: bool,
 }
 
 /// A claim on some keyspaces, which ends when this is dropped.
-pub(super) struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     number: u64,
     keyspaces: &'a [&'a Keyspace],
 }
@@ -45,9 +48,19 @@ pub(super) struct Turn<'a> {
 impl<'a> Turn<'a> {
     /// Claims `keyspaces` for attempts that take about `duration`, and waits for earlier claims.
     pub(super) fn take(keyspaces: &'a [&'a Keyspace], duration: Duration) -> Self {
+        Self::claim(keyspaces, duration, false)
+    }
+
+    /// Like `take`, for a bulk load.
+    pub(crate) fn of_load(keyspaces: &'a [&'a Keyspace], duration: Duration) -> Self {
+        Self::claim(keyspaces, duration, true)
+    }
+
+    fn claim(keyspaces: &'a [&'a Keyspace], duration: Duration, is_load: bool) -> Self {
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         let claim = Claim {
             thread: thread::current().id(),
+            is_load,
             wait_max: duration
                 .saturating_mul(WAIT_FACTOR)
                 .saturating_add(WAIT_MIN),
@@ -75,15 +88,22 @@ impl Drop for Turn<'_> {
 }
 
 impl Turns {
-    /// Waits for the claims that other threads have now, unless this thread has one.
     #[inline]
-    pub(in crate::keyspace) fn wait(&self) {
-        if self.is_claimed.load(Ordering::Relaxed) {
-            let (claims, own) = (lock(&self.claims), thread::current().id());
-            if claims.values().all(|claim| claim.thread != own) {
-                self.wait_before(claims, NEXT_NUMBER.load(Ordering::Relaxed));
-            }
+    pub(in crate::keyspace) fn is_claimed(&self) -> bool {
+        self.is_claimed.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the claims that other threads have now, unless this thread has one.
+    #[cold]
+    pub(in crate::keyspace) fn wait(&self, may_wait: bool) -> Result<(), StorageError> {
+        let (claims, own) = (lock(&self.claims), thread::current().id());
+        if !may_wait && claims.values().any(|claim| claim.is_load) {
+            return Err(StorageError::Stalled);
         }
+        if may_wait && claims.values().all(|claim| claim.thread != own) {
+            self.wait_before(claims, NEXT_NUMBER.load(Ordering::Relaxed));
+        }
+        Ok(())
     }
 
     /// Waits for the claims of other threads below number `end`, and ends those that take too long.

@@ -22,13 +22,14 @@ impl Keyspace {
         self.delay_in(&self.sources(), Memtable::bytes_of(batch))
     }
 
-    /// Waits for the transactions that have their turn.
+    /// Waits for the transactions and loads that have their turn.
     #[expect(clippy::inline_always, reason = "a call costs each write")]
     #[inline(always)]
-    pub(super) fn wait_for_turn(&self, options: WriteOptions) {
-        if may_wait(options) {
-            self.shared.turns.wait();
+    pub(super) fn wait_for_turn(&self, options: WriteOptions) -> Result<(), StorageError> {
+        if self.shared.turns.is_claimed() {
+            return self.shared.turns.wait(may_wait(options));
         }
+        Ok(())
     }
 
     /// Throttles the write, or blocks during a write stall.
