@@ -89,6 +89,7 @@ struct Shared {
     closing: Mutex<Option<FlushParts>>,
     compaction: Compaction,
     scrub: Scrub,
+    standby: seams::Standby,
     keyspaces: Arc<Keyspaces>,
     damage: Arc<DamageWatch>,
     /// Released last.
@@ -412,6 +413,7 @@ impl Shared {
         self.catalog.remember_time();
         self.catalog.stop();
         self.damage.stop();
+        self.standby.stop();
         // After the first close, the directory may belong to another database.
         if lock(&self.lock).is_some() {
             self.leave_marker();

@@ -1,6 +1,7 @@
 //! Interfaces for background work: jobs, steps and executors.
 
 use std::fmt;
+use std::io;
 use std::sync::Arc;
 
 use crate::Monotonic;
@@ -76,6 +77,15 @@ pub trait Executor: Send + Sync + 'static {
     /// Like `spawn`, but the first step, and the thread, may wait for the first notification.
     fn spawn_idle(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
         self.spawn(name, job)
+    }
+
+    /// Makes sure that jobs run even if the system refuses further threads, until the returned job
+    /// is stopped. `None` if the executor needs nothing for that.
+    ///
+    /// # Errors
+    /// The system refuses a thread now.
+    fn spawn_standby(&self) -> io::Result<Option<JobHandle>> {
+        Ok(None)
     }
 
     /// How many jobs can compute at the same time. The engine divides large tasks by it.

@@ -1,14 +1,17 @@
 //! The production executor: one named thread per job and a small pool for blocking work.
 
+mod standby;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread::{self, JoinHandle, Thread};
 
 use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next, Step};
+use standby::{Standby, Threadless};
 
 /// The default number of threads for blocking work: enough for an embedded database.
 const BLOCKING_THREADS: usize = 4;
@@ -22,6 +25,7 @@ pub const THREAD_STACK_BYTES: usize = 4 << 20;
 pub struct ThreadExecutor {
     clock: Arc<dyn Clock>,
     pool: Arc<Pool>,
+    threadless: Arc<Threadless>,
     blocking_thread_count: usize,
 }
 
@@ -31,6 +35,7 @@ impl ThreadExecutor {
         Self {
             clock,
             pool: Arc::default(),
+            threadless: Arc::default(),
             blocking_thread_count: BLOCKING_THREADS,
         }
     }
@@ -43,11 +48,14 @@ impl ThreadExecutor {
     }
 
     fn control(&self, name: &str, job: Box<dyn Job>) -> Arc<Control> {
-        Arc::new(Control {
+        Arc::new_cyclic(|own| Control {
+            own: Weak::clone(own),
+            threadless: Arc::clone(&self.threadless),
             name: name.to_owned(),
             clock: Arc::clone(&self.clock),
             signals: Arc::default(),
             job: Arc::new(Mutex::new(Some(job))),
+            shared_step: Mutex::default(),
             thread: OnceLock::new(),
             join: Mutex::default(),
             process: std::process::id(),
@@ -57,16 +65,23 @@ impl ThreadExecutor {
 
 impl Executor for ThreadExecutor {
     /// # Panics
-    /// When the system cannot start a thread.
+    /// When the system cannot start a thread, and no standby runs.
     fn spawn(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
         let control = self.control(name, job);
         control.signals.notified.store(true, Ordering::SeqCst);
-        control.start().expect(NO_THREAD);
+        control.start_or_share().expect(NO_THREAD);
         JobHandle::new(control)
     }
 
     fn spawn_idle(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
         JobHandle::new(self.control(name, job))
+    }
+
+    fn spawn_standby(&self) -> io::Result<Option<JobHandle>> {
+        let control = self.control("standby", Box::new(Standby(Arc::clone(&self.threadless))));
+        control.start()?;
+        self.threadless.add_standby(&control);
+        Ok(Some(JobHandle::new(control)))
     }
 
     fn core_count(&self) -> usize {
@@ -160,11 +175,15 @@ fn wait(next: Next, clock: &dyn Clock, signals: &Signals) {
 ///
 /// Invariant: the thread starts at most once, and then `thread` and `join` are set together.
 struct Control {
+    own: Weak<Self>,
+    threadless: Arc<Threadless>,
     name: String,
     clock: Arc<dyn Clock>,
     signals: Arc<Signals>,
     /// Dropped by the thread, or by `stop` if the thread never started.
     job: Arc<SharedJob>,
+    /// Held during a step on a standby.
+    shared_step: Mutex<()>,
     thread: OnceLock<Thread>,
     join: Mutex<Option<JoinHandle<()>>>,
     /// Id of the owning process. A forked child lacks the thread and must not start another.
@@ -172,6 +191,25 @@ struct Control {
 }
 
 impl Control {
+    /// Like `start`, but leaves the next step to a standby if the system refuses the thread.
+    fn start_or_share(&self) -> io::Result<()> {
+        match self.start() {
+            Err(_)
+                if self
+                    .own
+                    .upgrade()
+                    .is_some_and(|own| self.threadless.add(own)) =>
+            {
+                Ok(())
+            }
+            started => started,
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.signals.stopped.load(Ordering::Acquire)
+    }
+
     /// Starts the thread, unless it was started or the job is stopped.
     fn start(&self) -> io::Result<()> {
         if self.process != std::process::id() {
@@ -182,7 +220,7 @@ impl Control {
             thread.unpark();
             return Ok(());
         }
-        if self.signals.stopped.load(Ordering::Acquire) {
+        if self.is_stopped() {
             return Ok(());
         }
         let (job, clock) = (Arc::clone(&self.job), Arc::clone(&self.clock));
@@ -202,9 +240,7 @@ impl JobControl for Control {
         }
         if let Some(thread) = self.thread.get() {
             thread.unpark();
-        } else if let Err(error) = self.start() {
-            // The next notification tries again.
-            self.signals.notified.store(false, Ordering::SeqCst);
+        } else if let Err(error) = self.start_or_share() {
             let name = &self.name;
             let _ = writeln!(
                 io::stderr(),
@@ -235,6 +271,11 @@ impl JobControl for Control {
                 return;
             }
         }
+        if standby::is_within(self) {
+            return;
+        }
+        // A step on a standby ends first, because it may need `join` to notify its own job.
+        drop(lock(&self.shared_step));
         // The lock is kept while joining, so that a second caller also returns only when the job
         // is gone.
         let mut join = lock(&self.join);

@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::seams::Standby;
 use super::start::{Recovered, start};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::{Quarantine, Suspect};
@@ -112,7 +113,7 @@ pub(super) fn open_locked(
     votes: Votes,
     table_memory_bytes: usize,
 ) -> Result<Database, OpenError> {
-    let vfs = &*seams.vfs;
+    let (vfs, standby) = (&*seams.vfs, Standby::start(&seams, directory)?);
     let options = options.fitted_to(vfs, directory);
     let (mut recovered, catalog) =
         check_twice(directory, &options, &seams, votes, table_memory_bytes)?;
@@ -138,7 +139,7 @@ pub(super) fn open_locked(
     // Recover the log first: data must be in the log before it is in a table set.
     let catalog = catalog.start(&*seams.executor)?;
     catalog.write_format(options.sstable_format);
-    let shared = start(directory, options, seams, recovered, catalog, lock);
+    let shared = start(directory, options, seams, recovered, catalog, lock, standby);
     Ok(Database {
         shared: Arc::new(shared),
         durability: Durability::default(),

@@ -2,10 +2,12 @@
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::{Clock, Executor, OsRng, Rng, SystemClock, ThreadExecutor};
+use kelp_seams::{Clock, Executor, JobHandle, OsRng, Rng, SystemClock, ThreadExecutor};
 
+use crate::base::error::OpenError;
 use crate::disk::vfs::{RealFs, Vfs};
 
 /// The interfaces through which a database uses the operating system.
@@ -40,5 +42,29 @@ impl Seams {
 impl fmt::Debug for Seams {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Seams")
+    }
+}
+
+/// Keeps the jobs of a database running at the system's limit of threads, until it is dropped.
+pub(super) struct Standby(Option<JobHandle>);
+
+impl Standby {
+    pub(super) fn start(seams: &Seams, directory: &Path) -> Result<Self, OpenError> {
+        let started = seams.executor.spawn_standby();
+        Ok(Self(
+            started.map_err(OpenError::io("start a thread for", directory))?,
+        ))
+    }
+
+    pub(super) fn stop(&self) {
+        if let Some(job) = &self.0 {
+            job.stop();
+        }
+    }
+}
+
+impl Drop for Standby {
+    fn drop(&mut self) {
+        self.stop();
     }
 }

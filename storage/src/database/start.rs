@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use kelp_seams::ColdCollect;
 
+use super::seams::Standby;
 use super::{Compaction, DatabaseOptions, Scrub, Seams, Shared};
 use crate::base::metrics::Counters;
 use crate::base::sync::Mutex;
@@ -51,6 +52,7 @@ pub(super) fn start(
     recovered: Recovered,
     catalog: Arc<Catalog>,
     lock: Box<dyn VfsLock>,
+    standby: Standby,
 ) -> Shared {
     let Recovered {
         identity,
@@ -141,6 +143,7 @@ pub(super) fn start(
         closing: Mutex::new(Some(inline_parts)),
         compaction,
         scrub,
+        standby,
         keyspaces,
         damage,
         lock: Mutex::new(Some(lock)),

@@ -19,6 +19,9 @@ mod loads;
 mod locks;
 mod process;
 mod read_only;
+// Elsewhere, the limit counts only processes.
+#[cfg(target_os = "linux")]
+mod thread_limit;
 mod working_directory;
 
 use kelp_storage::KeyspaceKind;

@@ -6,6 +6,9 @@ use std::process::Command;
 /// Set in a process that runs only one test.
 const ISOLATED: &str = "KELP_TEST_IS_ISOLATED";
 
+/// The user `nobody`, who has only the permissions of "others".
+pub(crate) const NOBODY: u32 = 65_534;
+
 /// The command that runs only the test `name` of this binary.
 pub(crate) fn test_command(name: &str) -> Command {
     test_command_of(&std::env::current_exe().expect("the binary exists"), name)

@@ -8,15 +8,12 @@ use std::path::Path;
 
 use kelp_storage::{Database, DatabaseOptions, Inspection, OpenError, ReadOnlyDatabase, Seams};
 
-use crate::process::{passed, ran_isolated, test_command_of};
+use crate::process::{NOBODY, passed, ran_isolated, test_command_of};
 
 const TEST: &str = "read_only::data_can_be_read_by_those_who_cannot_write";
 
 /// The variable with the directory that the child reads; unset in the parent.
 const DIRECTORY: &str = "KELP_READ_ONLY_TEST_DIRECTORY";
-
-/// The user `nobody`, who has only the permissions of "others".
-const NOBODY: u32 = 65_534;
 
 /// Reads the database as a user without write permission.
 fn read_database(directory: &Path) -> String {

@@ -10,6 +10,7 @@ use super::ReadOnlyDatabase;
 use crate::base::error::OpenError;
 use crate::base::sync::Mutex;
 use crate::database::lock;
+use crate::database::seams::Standby;
 
 /// A shorter pause would keep a core busy.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
@@ -20,7 +21,8 @@ type Latest = Arc<Mutex<Result<ReadOnlyDatabase, OpenError>>>;
 /// it. Dropping it ends the refreshes.
 pub struct Refresher {
     latest: Latest,
-    job: JobHandle,
+    /// `None` if the system has refused a thread.
+    job: Option<(JobHandle, Standby)>,
 }
 
 struct RefreshJob {
@@ -35,14 +37,18 @@ impl ReadOnlyDatabase {
     /// 1 ms) after each call.
     pub fn refresh_every(self, interval: Duration) -> Refresher {
         let seams = lock(&self.tail).seams.clone();
-        let latest = Arc::new(Mutex::new(Ok(self.clone())));
+        let standby = Standby::start(&seams, &lock(&self.tail).directory);
+        let first = standby.as_ref().map(|_| self.clone()).map_err(Clone::clone);
+        let latest = Arc::new(Mutex::new(first));
         let job = RefreshJob {
             database: self,
             latest: Arc::clone(&latest),
             interval: interval.max(INTERVAL_MIN),
             clock: seams.clock,
         };
-        let job = seams.executor.spawn("refresh", Box::new(job));
+        let job = standby
+            .ok()
+            .map(|standby| (seams.executor.spawn("refresh", Box::new(job)), standby));
         Refresher { latest, job }
     }
 }
@@ -52,6 +58,7 @@ impl Refresher {
     ///
     /// # Errors
     /// The last refresh failed, see [`ReadOnlyDatabase::refresh`]. The job keeps trying.
+    /// [`OpenError::Io`] at each call if the system had refused the job a thread.
     pub fn latest(&self) -> Result<ReadOnlyDatabase, OpenError> {
         lock(&self.latest).clone()
     }
@@ -59,7 +66,9 @@ impl Refresher {
 
 impl Drop for Refresher {
     fn drop(&mut self) {
-        self.job.stop();
+        if let Some((job, _)) = &self.job {
+            job.stop();
+        }
     }
 }
 

@@ -40,7 +40,7 @@ const FINDINGS_MIN: usize = 3;
 
 /// A reader's progress in a directory.
 pub(super) struct DatabaseTail {
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
     options: DatabaseOptions,
     pub(super) seams: Seams,
     /// `None` before the first round.
