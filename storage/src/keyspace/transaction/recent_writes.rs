@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::sync::atomic::{AtomicUsize, Ordering};
+use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::base::sync::{Mutex, lock};
 use crate::entries::batch::{Action, Operations};
 use crate::entries::key_range::{copied, is_crossed};
@@ -18,17 +18,26 @@ use crate::entries::sequence_number::SequenceNumber;
 /// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
 const KEYS_MAX: usize = 1_000_000;
 
+/// Fewer writes are not worth a pass that drops the old ones.
+const PRUNED_COUNT_MIN: usize = 64;
+
 /// The writes of one keyspace.
 #[derive(Default)]
 pub(crate) struct RecentWrites {
-    open: AtomicUsize,
+    /// Whether a transaction is open, for writers that take no lock.
+    is_tracking: AtomicBool,
     recent: Mutex<Recent>,
 }
 
 #[derive(Default)]
 struct Recent {
     keys: BTreeMap<Bytes, SequenceNumber>,
+    /// Oldest first.
     ranges: Vec<(Bytes, Bytes, SequenceNumber)>,
+    /// How many open transactions began after each write.
+    open: BTreeMap<SequenceNumber, usize>,
+    /// The write at which old ones were last dropped.
+    pruned_at: SequenceNumber,
     /// Writes up to this number are no longer tracked.
     forgotten: SequenceNumber,
     /// How often the keyspace's contents were replaced as a whole.
@@ -45,11 +54,9 @@ pub(crate) struct WriteTracking {
 impl RecentWrites {
     /// Starts tracking after `sequence`, the last write. The caller holds the writer lock.
     pub(crate) fn begin(self: &Arc<Self>, sequence: SequenceNumber) -> WriteTracking {
-        let is_first = self.open.fetch_add(1, Ordering::SeqCst) == 0;
         let mut recent = lock(&self.recent);
-        if is_first {
-            recent.forget(sequence);
-        }
+        *recent.open.entry(sequence).or_default() += 1;
+        self.is_tracking.store(true, Ordering::SeqCst);
         let replaced = recent.replaced;
         drop(recent);
         WriteTracking {
@@ -67,12 +74,11 @@ impl RecentWrites {
     /// Records a batch that ends at `last`. The caller holds the writer lock.
     #[inline]
     pub(crate) fn note(&self, operations: &impl Operations, last: SequenceNumber) {
-        if self.open.load(Ordering::SeqCst) == 0 {
+        if !self.is_tracking.load(Ordering::SeqCst) {
             return;
         }
         let mut recent = lock(&self.recent);
-        if recent.keys.len() + recent.ranges.len() + operations.count() > KEYS_MAX {
-            recent.forget(last);
+        if !recent.make_space(operations.count(), last) {
             return;
         }
         for operation in operations.lend() {
@@ -86,11 +92,34 @@ impl RecentWrites {
 }
 
 impl Recent {
-    /// Forgets all that was written up to `last`.
-    fn forget(&mut self, last: SequenceNumber) {
-        self.keys.clear();
-        self.ranges.clear();
-        self.forgotten = last;
+    fn count(&self) -> usize {
+        self.keys.len() + self.ranges.len()
+    }
+
+    /// Drops what no open transaction needs. Returns whether the next `count` writes, which end at
+    /// `last`, are to be tracked.
+    fn make_space(&mut self, count: usize, last: SequenceNumber) -> bool {
+        let Some(&oldest) = self
+            .open
+            .range(self.forgotten..)
+            .next()
+            .map(|(begun, _)| begun)
+        else {
+            return false;
+        };
+        let is_full = self.count() + count > KEYS_MAX;
+        // All that the last pass has kept is old by then, so each write is passed at most twice.
+        if is_full || (oldest >= self.pruned_at && self.count() >= PRUNED_COUNT_MIN) {
+            self.keys.retain(|_, at| *at > oldest);
+            self.ranges.retain(|(_, _, at)| *at > oldest);
+            self.pruned_at = last;
+        }
+        // With little space left, the next write would need a pass again.
+        if is_full && self.count() + count > KEYS_MAX - KEYS_MAX / 16 {
+            (self.keys, self.ranges, self.forgotten) = (BTreeMap::new(), Vec::new(), last);
+            return false;
+        }
+        true
     }
 }
 
@@ -113,8 +142,12 @@ impl WriteTracking {
             };
             !before && !behind
         };
-        let mut ranges = recent.ranges.iter();
-        ranges.any(|(start, end, at)| *at > self.sequence && meets(start, end))
+        let mut ranges = recent
+            .ranges
+            .iter()
+            .rev()
+            .take_while(|(_, _, at)| *at > self.sequence);
+        ranges.any(|(start, end, _)| meets(start, end))
             || (!is_crossed(bounds)
                 && recent
                     .keys
@@ -125,15 +158,56 @@ impl WriteTracking {
 
 impl Drop for WriteTracking {
     fn drop(&mut self) {
-        if self.writes.open.fetch_sub(1, Ordering::SeqCst) == 1 {
-            let mut recent = lock(&self.writes.recent);
-            // Another transaction may have begun meanwhile and need the keys.
-            if self.writes.open.load(Ordering::SeqCst) == 0 {
-                let gone = std::mem::take(&mut recent.keys);
-                drop(recent);
-                // Free the keys outside the lock, which writers need.
-                drop(gone);
+        let mut recent = lock(&self.writes.recent);
+        match recent.open.get_mut(&self.sequence) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(recent.open.remove(&self.sequence)),
+        }
+        if recent.open.is_empty() {
+            self.writes.is_tracking.store(false, Ordering::SeqCst);
+            let gone = (
+                std::mem::take(&mut recent.keys),
+                std::mem::take(&mut recent.ranges),
+            );
+            drop(recent);
+            // Free the keys outside the lock, which writers need.
+            drop(gone);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entries::batch::WriteBatch;
+    use crate::entries::key_range::key_bounds;
+
+    #[test]
+    fn transactions_that_always_overlap_keep_only_the_writes_since_the_oldest() {
+        let (writes, at) = (Arc::<RecentWrites>::default(), SequenceNumber::new);
+        let key = |number: u64| copied(number.to_be_bytes());
+        let mut long = Some(writes.begin(at(0)));
+        let mut open = std::collections::VecDeque::new();
+        for number in 1..2_000 {
+            open.push_back(writes.begin(at(number - 1)));
+            let mut batch = WriteBatch::new();
+            if number % 3 == 0 {
+                batch.delete_range(key(number), key(number + 1));
+            } else {
+                batch.delete(key(number));
+            }
+            writes.note(&batch, at(number));
+            assert!(long.is_some() || lock(&writes.recent).count() <= PRUNED_COUNT_MIN);
+            if let Some(long) = long.take_if(|_| number == 500) {
+                assert!((1..=number).all(|each| long.was_written(&key_bounds(key(each)))));
+            }
+            if let Some(oldest) = open.pop_front_if(|_| number >= 5) {
+                let seen = (number - 5..=number + 1)
+                    .filter(|each| oldest.was_written(&key_bounds(key(*each))));
+                assert!(seen.eq(number - 4..=number));
             }
         }
+        open.clear();
+        assert_eq!(lock(&writes.recent).count(), 0);
     }
 }
