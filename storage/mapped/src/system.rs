@@ -9,6 +9,7 @@ use std::io;
 use std::ops::Range;
 
 /// Whether the file system writes in place, so that `fallocate` guarantees the space. APFS does not.
+/// Nor does XFS: `cp` can share the blocks of a file at any time, and the next write needs new ones.
 #[cfg_attr(
     not(target_os = "linux"),
     expect(
@@ -20,8 +21,8 @@ use std::ops::Range;
 pub(crate) fn writes_in_place(file: &File) -> io::Result<bool> {
     #[cfg(target_os = "linux")]
     if !kelp_seams::is_portable() {
-        // ext2 to ext4, xfs, tmpfs.
-        let known = [0xEF53, 0x5846_5342, 0x0102_1994];
+        // ext2 to ext4, tmpfs.
+        let known = [0xEF53, 0x0102_1994];
         return Ok(known.contains(&rustix::fs::fstatfs(file)?.f_type));
     }
     Ok(false)

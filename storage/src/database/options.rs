@@ -17,7 +17,7 @@ pub struct DatabaseOptions {
     /// The size of a write-ahead log file in bytes, which is preallocated. Smaller files free space
     /// sooner but rotate more often. Default 64 MiB.
     pub wal_file_bytes: u64,
-    /// Whether the write-ahead log is memory-mapped (ext4, xfs and tmpfs only). A small write then
+    /// Whether the write-ahead log is memory-mapped (ext4 and tmpfs only). A small write then
     /// costs far less than a system call, but a disk error on a page kills the process. Default
     /// true.
     pub wal_mapped: bool,
