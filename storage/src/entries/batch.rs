@@ -10,6 +10,7 @@ mod indexed;
 mod lent;
 #[cfg(test)]
 mod tests;
+mod tight;
 
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::entries::memtable::COPIED_BYTES_MAX;
 
 pub use indexed::IndexedBatch;
 pub(crate) use lent::{Action, Lent, Operations};
+pub(crate) use tight::tight;
 
 /// The effect of one operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +103,8 @@ impl Operation {
 /// An ordered list of writes that a keyspace makes visible at once.
 ///
 /// [`insert`](Self::insert) and [`remove`](Self::remove) copy their arguments. [`put`](Self::put)
-/// and [`delete`](Self::delete) do not: after the write, a slice keeps its whole buffer alive.
+/// and [`delete`](Self::delete) take over a buffer of about their length that has no other owner.
+/// They copy any other, except a shared value of 1 MiB or more, which keeps its whole buffer alive.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
     /// The first operations, as long as they are short and copied, as the write-ahead log has them.
@@ -123,7 +126,7 @@ impl WriteBatch {
 
     /// Appends a put. The key and the value may be empty.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, change) = (key.into(), Change::Put(value.into()));
+        let (key, change) = (tight(key.into()), Change::Put(tight(value.into())));
         self.push(Operation::Point { key, change });
     }
 
@@ -133,20 +136,20 @@ impl WriteBatch {
     /// [`Keyspace::remove_expired`](crate::Keyspace::remove_expired).
     pub fn put_until(&mut self, key: impl Into<Bytes>, value: &[u8], expires_at: WallMillis) {
         let change = Change::PutUntil(Expiring::new(expires_at, value));
-        let key = key.into();
+        let key = tight(key.into());
         self.push(Operation::Point { key, change });
     }
 
     /// Appends a delete. The key need not exist.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
-        let (key, change) = (key.into(), Change::Delete);
+        let (key, change) = (tight(key.into()), Change::Delete);
         self.push(Operation::Point { key, change });
     }
 
     /// Appends a delete of the keys in `start..end`, including earlier puts of this batch. It costs
     /// as much as one delete. The range may be empty.
     pub fn delete_range(&mut self, start: impl Into<Bytes>, end: impl Into<Bytes>) {
-        let (start, end) = (start.into(), end.into());
+        let (start, end) = (tight(start.into()), tight(end.into()));
         self.push(Operation::DeleteRange { start, end });
     }
 

@@ -25,6 +25,7 @@ pub use self::write_transaction::{TransactionOptions, WriteTransaction};
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
+use crate::entries::batch::tight;
 use crate::entries::key_range::Bounds;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::{Keyspace, Logged, WriteTracking, write};
@@ -127,8 +128,8 @@ impl Transaction {
         key: impl Into<Bytes>,
         value: impl Into<Bytes>,
     ) -> Result<(), StorageError> {
-        let pending = Some((value.into(), None));
-        self.writes(keyspace)?.set(key.into(), pending);
+        let pending = Some((tight(value.into()), None));
+        self.writes(keyspace)?.set(tight(key.into()), pending);
         Ok(())
     }
 
@@ -141,7 +142,7 @@ impl Transaction {
         keyspace: &Keyspace,
         key: impl Into<Bytes>,
     ) -> Result<(), StorageError> {
-        self.writes(keyspace)?.set(key.into(), None);
+        self.writes(keyspace)?.set(tight(key.into()), None);
         Ok(())
     }
 

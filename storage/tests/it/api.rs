@@ -1,5 +1,6 @@
 //! The map-like API, used from outside the crate.
 
+mod buffers;
 mod closures;
 mod handles;
 mod lookups;

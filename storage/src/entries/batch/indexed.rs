@@ -34,18 +34,21 @@ impl IndexedBatch {
         Self::default()
     }
 
-    /// Appends a put.
+    /// Appends a put. It never copies, so that a state machine can share values with its log. A
+    /// slice keeps its whole buffer alive until the flush; use `insert` for one.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let key = key.into();
         self.note(&key);
-        self.batch.put(key, value);
+        let change = Change::Put(value.into());
+        self.batch.push(Operation::Point { key, change });
     }
 
     /// Appends a delete.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
         let key = key.into();
         self.note(&key);
-        self.batch.delete(key);
+        let change = Change::Delete;
+        self.batch.push(Operation::Point { key, change });
     }
 
     /// Appends a delete of the keys in `start..end`, unless that is empty.

@@ -26,6 +26,13 @@ fn rewrite(keyspace: &Keyspace, page_count: u64, count: usize) {
     }
 }
 
+/// Unlike `put_one`, it copies no slice.
+fn put_shared(fixture: &Fixture, key: impl Into<Bytes>, value: Bytes) {
+    let mut batch = crate::IndexedBatch::new();
+    batch.put(key, value);
+    fixture.write(batch.into_batch()).unwrap();
+}
+
 #[test]
 fn hot_keys_stay_in_memory_within_half_of_the_memtables() {
     // An eighth of a memtable, and a quarter more than one.
@@ -79,8 +86,8 @@ fn a_rebuild_keeps_deletes_and_open_views() {
 fn a_rebuild_keeps_no_buffer_of_the_old_memtable_alive() {
     let fixture = fixture(KeyspaceOptions::unlogged());
     let buffer = Bytes::from(vec![7; 10 * PAGE_BYTES]);
-    fixture.put_one(buffer.slice(..100), buffer.slice(..PAGE_BYTES));
-    fixture.put_one("short", buffer.slice(..10));
+    put_shared(&fixture, buffer.slice(..100), buffer.slice(..PAGE_BYTES));
+    put_shared(&fixture, "short", buffer.slice(..10));
     assert!(!buffer.is_unique());
     rewrite(&fixture, 1, 300);
     assert!(buffer.is_unique());
@@ -90,7 +97,7 @@ fn a_rebuild_keeps_no_buffer_of_the_old_memtable_alive() {
 fn replaced_memtables_do_not_pile_up_while_the_flush_job_is_busy() {
     let fixture = fixture(KeyspaceOptions::unlogged());
     let buffer = Bytes::from(vec![7; PAGE_BYTES]);
-    fixture.put_one("key", buffer.clone());
+    put_shared(&fixture, "key", buffer.clone());
     while fixture.metrics().memtable_rebuilds < 2 {
         assert!(!buffer.is_unique());
         fixture.put_one("key", "value");

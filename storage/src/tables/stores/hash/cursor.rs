@@ -15,6 +15,9 @@ use crate::tables::stores::{Store, StoreCursor};
 /// The first read is this short, for a caller that wants one entry. Each further one is twice as long.
 const FIRST_READ_BYTES: usize = 512;
 
+/// An entry keeps at most so many other bytes alive, like one from a block or a leaf.
+const KEPT_BYTES_MAX: usize = 4 << 10;
+
 pub(crate) struct HashCursor {
     state: Arc<HashState>,
     /// The first slot that was not read.
@@ -130,7 +133,13 @@ impl StoreCursor for HashCursor {
 
     fn owned_entry(&self) -> (Bytes, Bytes) {
         let (key, _, value) = self.entry();
-        (self.bytes.slice_ref(key), self.bytes.slice_ref(value))
+        let owned = |part: &[u8]| {
+            if self.bytes.len() - part.len() > KEPT_BYTES_MAX.max(part.len()) {
+                return Bytes::copy_from_slice(part);
+            }
+            self.bytes.slice_ref(part)
+        };
+        (owned(key), owned(value))
     }
 
     fn omit_values(&mut self) {
