@@ -208,7 +208,8 @@ impl Memtable {
                         value,
                         buffer: operation.buffer,
                     };
-                    self.push(&mut writer, new, hashes[at % PREFETCH_COUNT])
+                    self.ranges.note_put(key)
+                        + self.push(&mut writer, new, hashes[at % PREFETCH_COUNT])
                 }
             };
         }

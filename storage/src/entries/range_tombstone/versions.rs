@@ -5,6 +5,7 @@
 //! each range that it meets.
 
 mod deletes;
+mod emptied;
 
 use std::ops::{Bound, Range};
 use std::sync::OnceLock;
@@ -16,9 +17,11 @@ use crossbeam_skiplist::map::Entry;
 use super::RangeSet;
 use crate::base::direction::Direction;
 use crate::base::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use crate::base::sync::{Mutex, lock};
 use crate::entries::key_range::{Bounds, first_bytes, is_before_end, key_of};
 use crate::entries::sequence_number::SequenceNumber;
 use deletes::Deletes;
+use emptied::Emptied;
 
 /// Parts of the key space, each with the operations that deleted it. A part reaches from one boundary
 /// to the next.
@@ -37,6 +40,8 @@ pub(crate) struct RangeVersions {
     part_count: AtomicUsize,
     /// Made by the first insert: an empty list takes half a KiB, and most memtables need none.
     boundaries: OnceLock<Box<Boundaries>>,
+    /// Made by the first delete that repeats many others. Until then, puts need not be noted.
+    emptied: OnceLock<Mutex<Emptied>>,
 }
 
 type Boundaries = SkipMap<Bytes, Deletes>;
@@ -62,6 +67,9 @@ struct SeenPart {
 /// Approximate memory of a boundary, without its key.
 const BOUNDARY_BYTES: usize = 96;
 
+/// After a delete of more parts than this, only ranges with new puts are deleted again.
+const REPEATED_PARTS_MAX: usize = 32;
+
 impl RangeVersions {
     /// Deletes `start..end` at `sequence`, which must be the highest so far. Returns the bytes
     /// used. The caller is the only writer.
@@ -69,10 +77,30 @@ impl RangeVersions {
         if start >= end {
             return 0;
         }
+        let Some(emptied) = self.emptied.get() else {
+            return self.delete_parts(start, end, sequence);
+        };
+        let new = lock(emptied).add(start, end).into_iter();
+        new.map(|range| self.delete_parts(&range.start, &range.end, sequence))
+            .sum()
+    }
+
+    /// Call it for each put. Returns the bytes used. The caller is the only writer.
+    #[inline]
+    pub(crate) fn note_put(&self, key: &[u8]) -> usize {
+        self.emptied
+            .get()
+            .map_or(0, |emptied| lock(emptied).remove(key))
+    }
+
+    fn delete_parts(&self, start: &Bytes, end: &Bytes, sequence: SequenceNumber) -> usize {
         let boundaries = self.boundaries.get_or_init(Box::default);
         let mut bytes = self.split_at(boundaries, start) + self.split_at(boundaries, end);
         let from_start = std::iter::successors(boundaries.get(start), Entry::next);
-        for part in from_start.take_while(|part| part.key() < end) {
+        for (count, part) in from_start.take_while(|part| part.key() < end).enumerate() {
+            if count == REPEATED_PARTS_MAX {
+                self.emptied.get_or_init(Mutex::default);
+            }
             if part.value().push(sequence) {
                 self.part_count.fetch_add(1, Ordering::Relaxed);
             } else {
@@ -144,7 +172,7 @@ impl RangeVersions {
             first_bytes: copy(&self.first_bytes),
             last: copy(&self.last),
             part_count: AtomicUsize::new(self.part_count()),
-            boundaries: OnceLock::new(),
+            ..Self::default()
         };
         let mut bytes = 0;
         for boundary in self.in_order() {

@@ -6,6 +6,33 @@ use crate::entries::key_range::key_bounds;
 
 proptest! {
     #[test]
+    fn each_view_is_the_same_if_emptied_ranges_are_not_deleted_again(
+        writes in vec((vec(0..4_u8, 0..3), proptest::option::of(vec(0..4_u8, 0..3))), 1..30),
+    ) {
+        let (all, few) = (RangeVersions::default(), RangeVersions::default());
+        few.emptied.get_or_init(Mutex::default);
+        let writes: Vec<_> = writes.into_iter().zip((1..).map(SequenceNumber::new)).collect();
+        for ((key, end), at) in writes.clone() {
+            for versions in [&all, &few] {
+                match &end {
+                    Some(end) => versions.insert(&key.clone().into(), &end.clone().into(), at),
+                    None => versions.note_put(&key),
+                };
+            }
+        }
+        prop_assert_eq!(few.to_set(), all.to_set());
+        for ((key, _), _) in &writes {
+            let mut put_at = SequenceNumber::ZERO;
+            for ((written, end), at) in &writes {
+                if written == key && end.is_none() {
+                    put_at = *at;
+                }
+                prop_assert_eq!(few.is_deleted(key, put_at, *at), all.is_deleted(key, put_at, *at));
+            }
+        }
+    }
+
+    #[test]
     fn each_key_has_the_newest_deletion_up_to_a_sequence(
         ranges in vec((0..30_u8, 0..30_u8), 1..20),
         questions in vec((0..30_u8, 0..22_u64), 20),
@@ -81,4 +108,20 @@ fn reads_of_the_newest_state_need_no_lock() {
     assert!(versions.cursor(at(9), &other, forward).has_ended());
     let covered = [b"b0", b"b1", b"b2"].map(|key| cursor.newest(&versions, key).is_some());
     assert_eq!(covered, [false, true, true]);
+}
+
+#[test]
+fn retention_from_the_first_key_costs_about_as_much_as_that_of_the_last() {
+    let key = |series: u64, number: u64| Bytes::from(format!("{series}:{number:06}"));
+    let [whole, last] = [0, 1].map(|factor| {
+        let versions = RangeVersions::default();
+        let step = |at: u64| {
+            let (series, number) = (at % 3, at / 3);
+            let (start, end) = (key(series, factor * number), key(series, number + 1));
+            versions.note_put(&key(series, number + 100))
+                + versions.insert(&start, &end, SequenceNumber::new(at + 1))
+        };
+        (0..3_000).map(step).sum::<usize>()
+    });
+    assert!(whole < last / 10 * 11, "{whole} and {last} bytes");
 }
