@@ -146,6 +146,7 @@ struct Shared {
     turns: Turns,
     /// How far writers are ahead of flushes and compactions.
     throttle: Throttle,
+    flush_forecast: pace::FlushForecast,
     /// The time that [`Keyspace::remove_expired`] was given, in milliseconds.
     expired_by: AtomicU64,
     /// What [`Keyspace::group_keys_by`] was given.
@@ -191,6 +192,7 @@ impl Keyspace {
                 recent: Arc::default(),
                 turns: Turns::default(),
                 throttle: Throttle::default(),
+                flush_forecast: pace::FlushForecast::default(),
                 expired_by: AtomicU64::new(0),
                 group_of: OnceLock::new(),
             }),

@@ -148,6 +148,46 @@ impl L0Forecast {
     }
 }
 
+/// When the running flush of a tree or hash keyspace will end.
+///
+/// Its time hardly depends on its bytes: with random keys it copies most of a large tree. So the
+/// throughput of earlier flushes predicts little.
+#[derive(Debug, Default)]
+pub(crate) struct FlushForecast {
+    nanos: AtomicU64,
+}
+
+/// Writers are not slowed down for a flush that ends this soon, since a burst may end before it.
+const UNPACED_FLUSH_TIME: Duration = Duration::from_millis(300);
+
+/// The last sync and the commit are expected to take this part of a flush.
+const COMMIT_DIVISOR: u32 = 4;
+
+impl FlushForecast {
+    /// Records that `done_count` of at most `count` keys took `elapsed`.
+    pub(crate) fn update(&self, done_count: usize, count: usize, elapsed: Duration) {
+        let per_key = nanos(elapsed) / long(done_count.max(1));
+        let merge = per_key.saturating_mul(long(count.saturating_sub(done_count)));
+        let left = Duration::from_nanos(merge) + elapsed / COMMIT_DIVISOR;
+        self.nanos.store(
+            nanos(left.saturating_sub(UNPACED_FLUSH_TIME)),
+            Ordering::Relaxed,
+        );
+    }
+
+    pub(crate) fn clear(&self) {
+        self.nanos.store(0, Ordering::Relaxed);
+    }
+
+    /// The delay for a write of `bytes` that makes `free_bytes` of the memtables last until then.
+    pub(crate) fn delay(&self, bytes: usize, free_bytes: usize) -> Duration {
+        let left = u128::from(self.nanos.load(Ordering::Relaxed));
+        Duration::from_nanos_u128(
+            left * u128::from(long(bytes)) / u128::from(long(free_bytes.max(bytes).max(1))),
+        )
+    }
+}
+
 /// How long `bytes` take at a rate limit. A limit of 0 counts as 1.
 pub(crate) fn time_at_rate(bytes: u64, bytes_per_second: u64) -> Duration {
     let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(bytes_per_second.max(1));
@@ -263,6 +303,22 @@ mod tests {
         }
         let stall = until_drain;
         assert!(stall < Duration::from_millis(250), "{stall:?}");
+    }
+
+    #[test]
+    fn one_memtable_lasts_through_a_long_flush_and_is_mostly_used() {
+        let (forecast, mut free_bytes, mut millis) =
+            (FlushForecast::default(), 32_usize << 20, 100);
+        // The merge takes 8 s, and the sync 1 s.
+        while millis < 9_000 {
+            let merged = millis.min(8_000);
+            forecast.update(merged, 8_000, Duration::from_millis(long(merged)));
+            millis += usize::try_from(forecast.delay(64 << 10, free_bytes).as_millis()).unwrap();
+            free_bytes = free_bytes.checked_sub(64 << 10).expect("no write stalls");
+        }
+        assert!(free_bytes < 4 << 20, "{free_bytes}");
+        forecast.update(1, 2, Duration::from_millis(200));
+        assert_eq!(forecast.delay(1, 1), Duration::ZERO);
     }
 
     #[test]

@@ -182,6 +182,15 @@ impl Sources {
         long(self.frozen_weight()) * STOPPED_FROM / long(limits.memtables_max)
     }
 
+    /// What the memtables can take before writes stall.
+    pub(super) fn free_bytes(&self, limits: &Limits) -> usize {
+        let count = limits.memtables_max.saturating_sub(self.frozen_weight());
+        limits
+            .memtable_bytes
+            .saturating_mul(count)
+            .saturating_sub(self.active.bytes())
+    }
+
     /// How full L0 is.
     pub(super) fn level_0(&self, limits: &Limits) -> Level0 {
         Level0 {

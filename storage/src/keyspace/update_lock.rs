@@ -136,6 +136,8 @@ impl UpdateGuard {
 
 impl Drop for UpdateGuard {
     fn drop(&mut self) {
+        // A flush holds the lock until it ends, in whatever way.
+        self.0.flush_forecast().clear();
         let mut state = self.0.updates();
         let next = state.waiters.pop_front();
         state.is_held = next.is_some();

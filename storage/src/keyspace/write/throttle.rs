@@ -9,6 +9,7 @@ use crate::base::sync::mpsc;
 use crate::entries::batch::{Operations, WriteBatch};
 use crate::entries::memtable::Memtable;
 use crate::keyspace::flush_control::Stall;
+use crate::keyspace::pace::FlushForecast;
 use crate::keyspace::{Keyspace, Sources};
 use crate::log::wal::group_commit::GroupCommit;
 
@@ -57,10 +58,19 @@ impl Keyspace {
         Ok(())
     }
 
+    pub(crate) fn flush_forecast(&self) -> &FlushForecast {
+        &self.shared.flush_forecast
+    }
+
     fn delay_in(&self, sources: &Sources, bytes: usize) -> Duration {
         let (control, limits) = (&self.shared.control, &self.shared.limits);
         let flushes = control.memtables().delay(bytes, sources.pressure(limits));
-        flushes.max(control.tables().delay(bytes, sources.level_0(limits)))
+        let running = self
+            .flush_forecast()
+            .delay(bytes, sources.free_bytes(limits));
+        flushes
+            .max(running)
+            .max(control.tables().delay(bytes, sources.level_0(limits)))
     }
 
     fn pace(&self, log: &GroupCommit, delay: Duration) {

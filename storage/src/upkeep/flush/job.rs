@@ -222,6 +222,7 @@ impl FlushJob {
         if !flush.is_written() {
             return match flush.write_some() {
                 Ok(next) => {
+                    flush.forecast(&*self.parts.clock);
                     self.work = Work::Flush(flush);
                     next
                 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_seams::{Monotonic, Next};
+use kelp_seams::{Clock, Monotonic, Next};
 
 use super::FlushParts;
 use super::log_wait::LogWait;
@@ -40,6 +40,8 @@ pub(super) struct Flush {
     output: Output,
     /// Whether the merge has ended.
     is_merged: bool,
+    /// The keys that a store has been given.
+    stored_count: usize,
     log: LogWait,
     begun: Monotonic,
 }
@@ -129,6 +131,7 @@ impl Flush {
             last_sequence,
             output,
             is_merged: false,
+            stored_count: 0,
             // The memtables are already frozen, so this covers all submissions before the freeze.
             log: LogWait::up_to(sources.logged_after(last_sequence), &parts.wal, control),
             memtables,
@@ -150,6 +153,17 @@ impl Flush {
     pub(super) fn progress(&self) -> (usize, Monotonic) {
         let bytes = self.memtables.iter().map(|memtable| memtable.bytes());
         (bytes.sum(), self.begun)
+    }
+
+    /// Tells the writers of a tree or hash keyspace how long it will still take.
+    pub(super) fn forecast(&self, clock: &dyn Clock) {
+        if self.stored_count > 0 {
+            let count = self.memtables.iter().map(|memtable| memtable.key_count());
+            let elapsed = clock.monotonic().saturating_duration_since(self.begun);
+            self.keyspace
+                .flush_forecast()
+                .update(self.stored_count, count.sum(), elapsed);
+        }
     }
 
     pub(super) fn log(&self) -> &LogWait {
@@ -178,9 +192,11 @@ impl Flush {
                 while entries.merged_bytes < end && written.is_none() {
                     if output.is_part_full() && entries.version.options().is_logged {
                         *written = Some(output.finish()?);
-                    } else if !entries
+                    } else if entries
                         .take(|key, last, value| output.add(key, last.kind(), value))?
                     {
+                        self.stored_count += 1;
+                    } else {
                         (*written, self.is_merged) = (Some(output.finish()?), true);
                     }
                 }
