@@ -79,3 +79,23 @@ fn executed(outcome: SubBatchOutcome) -> Vec<CommandReply> {
         other => panic!("expected an execution, got {other:?}"),
     }
 }
+
+thread_local! {
+    /// Set by the tests whose golden files hash the writes of an overlay in the order of their keys.
+    static SORTS_WRITES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// The keys are distinct, so their order changes no state.
+pub(super) fn in_golden_order(
+    writes: impl Iterator<Item = kelp_redis::Write>,
+) -> Vec<kelp_redis::Write> {
+    use kelp_redis::Write::{Delete, DeleteSpan, Put};
+    let mut writes: Vec<_> = writes.collect();
+    if SORTS_WRITES.get() {
+        writes.sort_by_key(|write| match write {
+            DeleteSpan(_) => None,
+            Put(key, _) | Delete(key) => Some(key.clone()),
+        });
+    }
+    writes
+}

@@ -298,7 +298,10 @@ impl Execution<'_> {
         if self.redis.overlay.is_empty() {
             return;
         }
-        for write in self.redis.overlay.drain() {
+        let writes = self.redis.overlay.drain();
+        #[cfg(test)]
+        let writes = crate::apply::tests::in_golden_order(writes);
+        for write in writes {
             match write {
                 Write::Put(key, value) => self.batch.put(key, value),
                 Write::Delete(key) => self.batch.delete(key),

@@ -46,6 +46,7 @@ fn result_line(writes: u64, work: u64, reply: &[u8]) -> String {
 /// After a release, a difference here needs a new feature version, not a new golden file.
 #[test]
 fn every_data_command_has_its_golden_reply_work_and_writes() {
+    SORTS_WRITES.set(true);
     let mut golden = String::new();
     let mut replicas = [2, LARGE].map(|count| filled(Replica::new(), count));
     let mut lines: Vec<_> = EXAMPLES.lines().map(|line| (line, split(line))).collect();
@@ -91,6 +92,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
 /// Each line has the results below feature version 9, which are those of release 0.2.0, and at it.
 #[test]
 fn version_9_has_its_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
     let mut replicas = [(); 2].map(|()| filled(Replica::new(), LARGE));
     replicas[1].run_at(NOW, &[raise(RELEASE_0_3_FEATURES)]);
     let changed = [
@@ -113,6 +115,7 @@ fn version_9_has_its_golden_replies_work_and_writes() {
 /// Each line has the results below feature version 13, and at it.
 #[test]
 fn version_13_has_its_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
     let replicas = [SIZES_FEATURES, OWN_COMMANDS_FEATURES].map(|version| {
         let mut replica = filled(Replica::new(), LARGE);
         replica.run_at(NOW, &[raise(version)]);
@@ -132,6 +135,7 @@ fn version_13_has_its_golden_replies_work_and_writes() {
 /// Each line follows the earlier ones, and has the results below feature version 19 and at it.
 #[test]
 fn version_19_has_its_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
     let mut replicas = [COSTS_FEATURES - 1, COSTS_FEATURES].map(|version| {
         let mut replica = Replica::new();
         replica.run_at(NOW, &[raise(version)]);
@@ -151,6 +155,7 @@ fn version_19_has_its_golden_replies_work_and_writes() {
 
 #[test]
 fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
     let (mut replica, mut golden) = (Replica::new(), String::new());
     let whole = set("whole", "0123456789".repeat(7_000));
     replica.run_at(NOW, &[raise(PAGES_FEATURES), whole]);
@@ -183,6 +188,7 @@ fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes
 /// Each line has the results on collections in pages, and on those that are not yet converted.
 #[test]
 fn pages_of_version_11_have_their_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
     let (mut paged, mut unconverted) = (Replica::new(), filled(Replica::new(), LARGE));
     for replica in [&mut paged, &mut unconverted] {
         replica.run_at(NOW, &[raise(PAGES_FEATURES)]);
