@@ -49,6 +49,7 @@ declare -rA part_inputs=(
     ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
     ['shards']="$program $checks/shards $checks/shard-operator docs/operations/one-group.md $checks/clients $checks/support"
     ['port-instructions']="$program $checks/port-instructions $checks/support"
+    ['pgo']="$program $checks/pgo $checks/port-instructions $checks/verify $checks/support scripts/bench/bullmq_rate.js"
     ['differential']="$program $checks/differential $checks/support"
     ['full-nodes']="$program $checks/full-* $checks/support"
     ['members']="$program scripts/chaos"
