@@ -39,6 +39,9 @@ pub(super) const LAST_ENTRY: Scenario = Scenario {
     script: last_entry,
 };
 
+/// Time for the reply to an append. The commit record, which would witness the entry, comes later.
+const REPLY_TIME: Duration = Duration::from_millis(10);
+
 /// Time limit for acknowledging enough operations to check.
 const LOAD_MAX: Duration = Duration::from_mins(1);
 
@@ -124,6 +127,10 @@ fn last_entry(world: &mut World) -> Result<(), Failure> {
         done.is_some()
     })?;
     staged(damaged, "a log that has synced its last entries")?;
+    if follower.is_some() {
+        // A node may lose an entry whose acknowledgement has not reached the leader.
+        world.pass(REPLY_TIME)?;
+    }
     world.cluster.lose(node);
     world.cluster.kill(node, death);
     world.cluster.start(node);
