@@ -22,7 +22,7 @@ pub(super) const SLOW_COMMITS: Scenario = Scenario {
         plan.knobs.timing = Timing {
             heartbeat: Duration::from_millis(200),
             election_min: Duration::from_secs(2),
-            election_max: Duration::from_secs(8),
+            election_max: Duration::from_secs(4),
         };
         plan.knobs.entries = kelp_server::node::EntryLimits::default();
         let database = &mut plan.knobs.database;
