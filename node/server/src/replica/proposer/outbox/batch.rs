@@ -60,6 +60,7 @@ pub(super) struct Closed<W> {
 pub(super) struct InFlight {
     pub(super) permit: SendPermit,
     pub(super) submit: Submission,
+    pub(super) is_repeated: bool,
 }
 
 impl<W> Batch<W> {

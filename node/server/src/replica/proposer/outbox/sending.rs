@@ -46,6 +46,16 @@ impl<W, R> Outbox<W, R> {
         self.sent == 0 || (self.sent < self.limits.sent_before_collecting && is_worth_an_entry)
     }
 
+    /// Whether the last attempt is a resend without an answer. New sub-batches wait for that answer.
+    ///
+    /// The leader drops a resend while it has an earlier copy, which may still end as a gap. A new
+    /// sub-batch behind it would be the next gap, and so on for as long as the load lasts.
+    fn is_resending(&self) -> bool {
+        let last = self.closed.range(..self.sent).next_back();
+        let attempt = last.and_then(|last| last.in_flight.as_ref());
+        attempt.is_some_and(|attempt| attempt.is_repeated)
+    }
+
     /// The next sub-batch, if the window allows it. Closes the open one if few are in flight.
     pub(crate) fn next_to_send(&mut self) -> Option<Attempt> {
         while self
@@ -59,8 +69,11 @@ impl<W, R> Outbox<W, R> {
             // Apply would defer it too.
             return None;
         }
-        // One whose commands have all expired costs nothing, and must not hold up the others.
         let next = self.closed.get(self.sent);
+        if self.is_resending() && !next.is_some_and(|next| next.was_sent) {
+            return None;
+        }
+        // One whose commands have all expired costs nothing, and must not hold up the others.
         let is_free = next.is_some_and(|next| next.bytes() == 0);
         if self.sent >= self.limits.sent_count_max && !is_free {
             return None;
@@ -84,6 +97,7 @@ impl<W, R> Outbox<W, R> {
         closed.in_flight = Some(InFlight {
             permit: permit.clone(),
             submit: self.window.submit(closed.bytes(), is_repeated),
+            is_repeated,
         });
         self.sent += 1;
         Some(Attempt {

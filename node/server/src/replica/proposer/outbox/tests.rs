@@ -207,6 +207,37 @@ fn a_gap_sends_again_from_the_oldest_unanswered() {
     assert_eq!(batches, [BatchNumber::new(1), BatchNumber::new(2)]);
 }
 
+/// The leader applies one sub-batch for each new write, and drops a copy of one that it has.
+#[test]
+fn one_refusal_does_not_make_gaps_of_all_later_sub_batches() {
+    let mut outbox = outbox();
+    let mut log = VecDeque::from(["a", "b", "c"].map(|name| submit(&mut outbox, name)));
+    let refused = log.pop_front().expect("three were sent");
+    outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
+    let (mut expected, mut gap_count) = (BatchNumber::new(1), 0);
+    for index in 1..100 {
+        push(&mut outbox, "more");
+        while let Some(attempt) = outbox.next_to_send() {
+            let id = attempt.sub_batch.id;
+            match log.iter_mut().find(|copy| copy.sub_batch.id == id) {
+                Some(copy) => *copy = attempt,
+                None => log.push_back(attempt),
+            }
+        }
+        let attempt = log.pop_front().expect("the outbox goes on");
+        let outcome = if attempt.sub_batch.id.batch == expected {
+            expected = BatchNumber::new(expected.get() + 1);
+            executed(attempt.sub_batch.command_count.into())
+        } else {
+            gap_count += 1;
+            SubBatchOutcome::Gap { expected }
+        };
+        let answered = outbox.answered(&attempt, outcome, LogIndex::new(index));
+        answered.expect("not superseded");
+    }
+    assert_eq!(gap_count, 2, "only those that were sent before the refusal");
+}
+
 #[test]
 fn only_what_was_refused_and_what_lies_behind_it_is_sent_again() {
     let mut outbox = outbox();
