@@ -1,6 +1,7 @@
 //! Versioned keys, write batches and memtables.
 
 pub(crate) mod batch;
+pub(crate) mod disjoint_ranges;
 pub(crate) mod expiring;
 pub(crate) mod internal_key;
 pub(crate) mod key_hash;

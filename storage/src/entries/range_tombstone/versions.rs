@@ -5,7 +5,6 @@
 //! each range that it meets.
 
 mod deletes;
-mod emptied;
 
 use std::ops::{Bound, Range};
 use std::sync::OnceLock;
@@ -18,10 +17,10 @@ use super::RangeSet;
 use crate::base::direction::Direction;
 use crate::base::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, lock};
+use crate::entries::disjoint_ranges::DisjointRanges;
 use crate::entries::key_range::{Bounds, first_bytes, is_before_end, key_of};
 use crate::entries::sequence_number::SequenceNumber;
 use deletes::Deletes;
-use emptied::Emptied;
 
 /// Parts of the key space, each with the operations that deleted it. A part reaches from one boundary
 /// to the next.
@@ -40,8 +39,10 @@ pub(crate) struct RangeVersions {
     part_count: AtomicUsize,
     /// Made by the first insert: an empty list takes half a KiB, and most memtables need none.
     boundaries: OnceLock<Box<Boundaries>>,
+    /// The deleted ranges that have had no put since, and so need no second delete. Retention deletes
+    /// all keys below a rising bound, which would otherwise be added to the parts of all earlier ones.
     /// Made by the first delete that repeats many others. Until then, puts need not be noted.
-    emptied: OnceLock<Mutex<Emptied>>,
+    emptied: OnceLock<Mutex<DisjointRanges>>,
 }
 
 type Boundaries = SkipMap<Bytes, Deletes>;

@@ -9,19 +9,17 @@ use kelp_seams::WallMillis;
 
 use crate::base::direction::Direction;
 use crate::entries::batch::WriteBatch;
+use crate::entries::disjoint_ranges::DisjointRanges;
 use crate::entries::key_range::{Bounds, is_crossed, key_bounds};
 
 /// A value with its TTL, or `None` for a delete.
 pub(super) type Pending = Option<(Bytes, Option<Duration>)>;
 
-/// Invariants:
-/// - The ranges in `removed` are not empty and neither overlap nor touch.
-/// - A key in `keys` was written after any range in `removed` that contains it.
+/// Invariant: a key in `keys` was written after any range in `removed` that contains it.
 #[derive(Clone, Default)]
 pub(crate) struct PendingWrites {
     keys: BTreeMap<Bytes, Pending>,
-    /// Half-open ranges: the end by the start.
-    removed: BTreeMap<Bytes, Bytes>,
+    removed: DisjointRanges,
     /// When the TTLs start, if not at the commit.
     pub(super) ttls_start: Option<WallMillis>,
 }
@@ -39,15 +37,7 @@ impl PendingWrites {
     pub(super) fn remove_range(&mut self, range: Range<Bytes>) {
         let overwritten = self.keys.extract_if(range.clone(), |_, _| true);
         overwritten.for_each(drop);
-        let Range { mut start, mut end } = range;
-        if let Some((before, _)) = self.last_from(&start).filter(|(_, end)| **end >= start) {
-            start = before.clone();
-        }
-        let met = start.clone()..=end.clone();
-        for (_, met_end) in self.removed.extract_if(met, |_, _| true) {
-            end = end.max(met_end);
-        }
-        self.removed.insert(start, end);
+        self.removed.add(&range.start, &range.end);
     }
 
     /// The transaction's own version of `key`, if it has one.
@@ -58,7 +48,7 @@ impl PendingWrites {
 
     /// The start and the end of the removed range that contains `key`.
     pub(super) fn removed_range_of(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
-        self.last_from(key).filter(|(_, end)| *key < ***end)
+        self.removed.containing(key)
     }
 
     /// The first written key within `bounds` in `direction`, and its value unless it is deleted.
@@ -82,7 +72,7 @@ impl PendingWrites {
     /// The batch that commits these writes. Adds what it writes to `touched`.
     pub(super) fn into_batch(self, touched: &mut Vec<Bounds>) -> WriteBatch {
         let mut batch = WriteBatch::new();
-        for (start, end) in self.removed {
+        for (start, end) in self.removed.into_ranges() {
             touched.push((Bound::Included(start.clone()), Bound::Excluded(end.clone())));
             batch.delete_range(start, end);
         }
@@ -98,11 +88,5 @@ impl PendingWrites {
             batch.start_ttls(start);
         }
         batch
-    }
-
-    /// The last removed range that starts at or before `key`.
-    fn last_from(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
-        let up_to = (Bound::Unbounded, Bound::Included(key));
-        self.removed.range::<[u8], _>(up_to).next_back()
     }
 }

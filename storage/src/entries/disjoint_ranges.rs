@@ -1,7 +1,4 @@
-//! The deleted ranges of a memtable that have had no put since, and so need no second delete.
-//!
-//! Retention deletes all keys below a bound that rises. Each such delete would otherwise be added to
-//! the parts of all earlier ones.
+//! A set of key ranges that is changed in place, in logarithmic time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
@@ -17,14 +14,14 @@ const RANGE_BYTES: usize = 96;
 /// The end of each range by its start.
 ///
 /// Invariant: the ranges are not empty, and neither overlap nor touch.
-#[derive(Default)]
-pub(super) struct Emptied {
+#[derive(Clone, Default)]
+pub(crate) struct DisjointRanges {
     ranges: BTreeMap<Bytes, Bytes>,
 }
 
-impl Emptied {
+impl DisjointRanges {
     /// Adds a range that is not empty, and returns its parts that are new.
-    pub(super) fn add(&mut self, start: &Bytes, end: &Bytes) -> Vec<Range<Bytes>> {
+    pub(crate) fn add(&mut self, start: &Bytes, end: &Bytes) -> Vec<Range<Bytes>> {
         let before = self.last_from(start).filter(|(_, end)| *end >= start);
         let first = before.map_or(start, |(start, _)| start).clone();
         let (mut new, mut from) = (Vec::new(), start.clone());
@@ -40,9 +37,9 @@ impl Emptied {
         new
     }
 
-    /// Takes out the key of a put, and returns the bytes used.
-    pub(super) fn remove(&mut self, key: &[u8]) -> usize {
-        let Some((start, end)) = self.last_from(key).filter(|(_, end)| *key < ***end) else {
+    /// Takes out one key, and returns by how many bytes the set has grown.
+    pub(crate) fn remove(&mut self, key: &[u8]) -> usize {
+        let Some((start, end)) = self.containing(key) else {
             return 0;
         };
         let halves = [
@@ -53,6 +50,20 @@ impl Emptied {
         self.ranges
             .extend(halves.into_iter().filter(|(start, end)| start < end));
         RANGE_BYTES + 2 * key.len()
+    }
+
+    /// The start and the end of the range that contains `key`.
+    pub(crate) fn containing(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
+        self.last_from(key).filter(|(_, end)| *key < ***end)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
+    /// The start and the end of each range, ascending.
+    pub(crate) fn into_ranges(self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.ranges.into_iter()
     }
 
     fn last_from(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
