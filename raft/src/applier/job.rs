@@ -172,7 +172,7 @@ impl ApplierJob {
         let applied = self.entries.applied();
         let candidate = (self.mailbox.inbox.lock().candidates).take_successor_of(applied);
         if let Some(Candidate { position, payload }) = candidate {
-            let (view, mut batch) = (self.parts.keyspace.view(), IndexedBatch::new());
+            let (view, mut batch) = (self.parts.keyspace.view(), IndexedBatch::sharing_buffers());
             let executed = self.execute(position, &payload, &view, &mut batch);
             self.speculation = Some(Speculation {
                 position,
@@ -195,7 +195,7 @@ impl ApplierJob {
             }
             self.entries = EntryApplier::load(&self.parts.keyspace.view())?;
         }
-        Ok((IndexedBatch::new(), None))
+        Ok((IndexedBatch::sharing_buffers(), None))
     }
 
     /// Adds the writes of an entry to `batch`. `view` is the state before that batch.
@@ -349,7 +349,8 @@ impl ApplierJob {
                 responder,
             });
             if has_redis {
-                self.write(std::mem::take(&mut batch), &mut done[written..], apply_mode)?;
+                let full = std::mem::replace(&mut batch, IndexedBatch::sharing_buffers());
+                self.write(full, &mut done[written..], apply_mode)?;
                 written = done.len();
                 // The next entry reads the new batch and this view, which must hold the old batch.
                 before = self.parts.keyspace.view();

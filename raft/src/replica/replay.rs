@@ -84,7 +84,7 @@ impl Replay {
     pub fn trial(&self) -> Trial {
         Trial {
             view: self.keyspace.view(),
-            batch: IndexedBatch::new(),
+            batch: IndexedBatch::sharing_buffers(),
             applier: self.applier.clone(),
             known: self.known,
         }
@@ -107,7 +107,7 @@ impl Replay {
             _ => {}
         }
         self.wait_for_write_stall()?;
-        let (view, mut batch) = (self.keyspace.view(), IndexedBatch::new());
+        let (view, mut batch) = (self.keyspace.view(), IndexedBatch::sharing_buffers());
         self.applier
             .apply(entry.position(), &payload, &view, &mut batch)?;
         self.keyspace.write(batch.into_batch())?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Change, Operation, WriteBatch};
+use super::{Change, Operation, WriteBatch, tight};
 use crate::entries::key_hash::KeyHashing;
 use crate::entries::key_range::{KeyRange, Removal, copied, prefix_bounds};
 
@@ -26,6 +26,7 @@ pub struct IndexedBatch {
     ranges: Vec<(usize, Range<Bytes>)>,
     /// The position of the latest range delete from each key up to the next.
     deleted_from: BTreeMap<Bytes, Option<usize>>,
+    shares_buffers: bool,
 }
 
 impl IndexedBatch {
@@ -34,18 +35,26 @@ impl IndexedBatch {
         Self::default()
     }
 
-    /// Appends a put. It never copies, so that a state machine can share values with its log. A
-    /// slice keeps its whole buffer alive until the flush; use `insert` for one.
+    /// An empty batch that copies no argument of `put` and `delete`, for a state machine that shares
+    /// values with its log. A slice keeps its whole buffer alive until the flush, beyond all limits.
+    pub fn sharing_buffers() -> Self {
+        Self {
+            shares_buffers: true,
+            ..Self::default()
+        }
+    }
+
+    /// Like [`WriteBatch::put`].
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let key = key.into();
+        let key = self.kept(key.into());
         self.note(&key);
-        let change = Change::Put(value.into());
+        let change = Change::Put(self.kept(value.into()));
         self.batch.push(Operation::Point { key, change });
     }
 
     /// Appends a delete.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
-        let key = key.into();
+        let key = self.kept(key.into());
         self.note(&key);
         let change = Change::Delete;
         self.batch.push(Operation::Point { key, change });
@@ -53,7 +62,7 @@ impl IndexedBatch {
 
     /// Appends a delete of the keys in `start..end`, unless that is empty.
     pub fn delete_range(&mut self, start: impl Into<Bytes>, end: impl Into<Bytes>) {
-        let range = start.into()..end.into();
+        let range = self.kept(start.into())..self.kept(end.into());
         if !range.is_empty() {
             self.note_range(self.len(), range.clone());
             self.batch.delete_range(range.start, range.end);
@@ -157,6 +166,15 @@ impl IndexedBatch {
     /// The batch to write; the lookup is dropped.
     pub fn into_batch(self) -> WriteBatch {
         self.batch
+    }
+
+    #[inline]
+    fn kept(&self, bytes: Bytes) -> Bytes {
+        if self.shares_buffers {
+            bytes
+        } else {
+            tight(bytes)
+        }
     }
 
     /// Adds the next operation to the lookup, if that is built.

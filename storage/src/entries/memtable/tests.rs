@@ -392,7 +392,7 @@ fn a_memtable_that_grows_into_huge_pages_keeps_all_values() {
 #[test]
 fn the_values_of_a_large_batch_are_not_copied() {
     for (other_bytes, is_kept) in [(1, false), (super::LARGE_BATCH_BYTES, true)] {
-        let (memtable, mut batch) = (memtable(0), crate::IndexedBatch::new());
+        let (memtable, mut batch) = (memtable(0), crate::IndexedBatch::sharing_buffers());
         let value = Bytes::from(vec![7; 200]);
         batch.put("key", value.clone());
         batch.put("other", vec![0; other_bytes]);

@@ -28,7 +28,7 @@ fn rewrite(keyspace: &Keyspace, page_count: u64, count: usize) {
 
 /// Unlike `put_one`, it copies no slice.
 fn put_shared(fixture: &Fixture, key: impl Into<Bytes>, value: Bytes) {
-    let mut batch = crate::IndexedBatch::new();
+    let mut batch = crate::IndexedBatch::sharing_buffers();
     batch.put(key, value);
     fixture.write(batch.into_batch()).unwrap();
 }

@@ -1,6 +1,6 @@
 //! Neither the database nor a value that it returns keeps a much larger buffer alive.
 
-use kelp_storage::{Bytes, Isolation, WriteBatch, WriteOptions};
+use kelp_storage::{Bytes, IndexedBatch, Isolation, WriteBatch, WriteOptions};
 
 use super::Machine;
 use crate::KINDS;
@@ -28,6 +28,10 @@ fn a_written_slice_does_not_keep_its_buffer() {
         let (buffer, mut batch) = (Bytes::from(vec![7; BUFFER_BYTES]), WriteBatch::new());
         batch.put(buffer.slice(..1), buffer.slice(..length));
         batch.delete(buffer.slice(..2));
+        let mut indexed = IndexedBatch::new();
+        indexed.put(buffer.slice(..1), buffer.slice(..length));
+        indexed.delete(buffer.slice(..2));
+        indexed.delete_range(buffer.slice(..2), buffer.slice(..3));
         let mut transaction = database.begin(Isolation::Snapshot, &[&keyspace]).unwrap();
         transaction
             .put(&keyspace, buffer.slice(..3), buffer.slice(..length))

@@ -25,7 +25,7 @@ fn allocations(replica: &Replica, line: &str, count: u64) -> u64 {
     let payload = crate::testing::redis::entry_of(index, NOW, &operations);
     let (mut applier, view) = (replica.applier.clone(), replica.keyspace.view());
     let counted = allocation_counter::measure(|| {
-        let batch = &mut IndexedBatch::new();
+        let batch = &mut IndexedBatch::sharing_buffers();
         let mut result = applier
             .apply(position(index), &payload, &view, batch)
             .unwrap();

@@ -4,7 +4,7 @@ use super::*;
 
 fn apply_error(replica: &Replica, index: u64, payload: &Bytes) -> ApplyError {
     let view = replica.keyspace.view();
-    let mut batch = IndexedBatch::new();
+    let mut batch = IndexedBatch::sharing_buffers();
     let mut applier = replica.applier.clone();
     let result = applier.apply(position(index), payload, &view, &mut batch);
     result.unwrap_err()

@@ -236,7 +236,7 @@ fn failed_disk_read_is_fatal_and_never_a_reply() {
     let state = FlushedState::default();
     let index = filled(Replica::on(state.keyspace.clone()), LARGE).next_index();
     let state = state.reopened();
-    let (view, mut batch) = (state.keyspace.view(), IndexedBatch::new());
+    let (view, mut batch) = (state.keyspace.view(), IndexedBatch::sharing_buffers());
     let mut applier = EntryApplier::load(&view).unwrap();
     let mut apply = |index, key| {
         let line = format!("eval \"pcall(redis.pcall, 'hgetall', KEYS[1])\" 1 {key}");

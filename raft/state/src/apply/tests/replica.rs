@@ -44,7 +44,7 @@ impl Replica {
     /// Applies `payloads` as the next entries in one batch.
     pub(super) fn apply_together(&mut self, payloads: &[Bytes]) -> Vec<Applied> {
         let view = self.keyspace.view();
-        let mut batch = IndexedBatch::new();
+        let mut batch = IndexedBatch::sharing_buffers();
         let mut entries = Vec::new();
         for payload in payloads {
             let position = position(self.next_index());
@@ -96,7 +96,7 @@ impl Replica {
         operations: &[Operation],
     ) -> (Vec<CommandReply>, IndexedBatch, RedisEffects) {
         let (index, view) = (self.next_index(), self.keyspace.view());
-        let (mut batch, mut effects) = (IndexedBatch::new(), RedisEffects::default());
+        let (mut batch, mut effects) = (IndexedBatch::sharing_buffers(), RedisEffects::default());
         let (mut applier, payload) = (self.applier.clone(), entry_of(index, NOW, operations));
         let result =
             applier.apply_with_effects(position(index), &payload, &view, &mut batch, &mut effects);
