@@ -52,6 +52,7 @@ declare -rA part_inputs=(
     ['pgo']="$program $checks/pgo $checks/port-instructions $checks/verify $checks/support scripts/bench/bullmq_rate.js"
     ['differential']="$program $checks/differential $checks/support"
     ['full-nodes']="$program $checks/full-* $checks/support"
+    ['full-volumes']="storage cluster-tests/tools $checks/full-volumes $checks/support"
     ['members']="$program scripts/chaos"
     ['alerts']="$simulator $metrics"
     ['helm']="$program deploy $checks/helm $checks/support"
