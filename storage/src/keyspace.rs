@@ -13,6 +13,7 @@
 //! The source list is replaced atomically: by a freeze or a rebuild under the `writer` lock, and by
 //! flush, compaction and install under the catalog's edit lock.
 
+mod backlog_loan;
 mod calls;
 mod check;
 mod clear;

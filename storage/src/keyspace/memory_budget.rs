@@ -50,7 +50,8 @@ impl Usage {
         let mut sizes = sources.memtables().map(|table| rounded(table.bytes()));
         Self {
             active: sizes.next().unwrap_or(0),
-            frozen: sizes.sum(),
+            // The block cache pays for the borrowed ones.
+            frozen: sizes.skip(sources.borrowed_count()).sum(),
         }
     }
 }

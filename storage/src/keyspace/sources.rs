@@ -17,6 +17,7 @@ use crate::keyspace::flush_control::Stall;
 use crate::keyspace::pace::{Level0, Pressure, STOPPED_FROM};
 use crate::tables::hidden::Hidden;
 use crate::tables::row_cache::{RowCache, Rows};
+use crate::tables::sstable::CacheLoan;
 use crate::tables::version::{Levels, Version};
 
 /// Less memory than this is not worth a write stall before the count of memtables causes one.
@@ -28,12 +29,15 @@ const STALL_BYTES_MIN: usize = 32 << 20;
 /// - No frozen memtable is empty.
 /// - All data in `version` is older than all data in the memtables.
 pub(crate) struct Sources {
+    /// Dropped first: the memtables wake the flush job, which also frees what this leaves in the cache.
+    version: Arc<Version>,
     active: Arc<Memtable>,
     /// Immutable memtables, newest first.
     frozen: Vec<Arc<Memtable>>,
     /// Their size. Only a new list starts or ends a write stall.
     frozen_bytes: usize,
-    version: Arc<Version>,
+    /// One for each further memtable, until none is frozen. See [`super::backlog_loan`].
+    loans: Vec<Arc<CacheLoan>>,
     deleted_runs: Arc<DeletedRuns>,
     /// `None` for a pinned or staged version, which no flush updates.
     rows: Option<Arc<Rows>>,
@@ -52,6 +56,7 @@ impl Sources {
             active: Arc::new(Memtable::new(start, Arc::clone(reclaimer))),
             frozen: Vec::new(),
             frozen_bytes: 0,
+            loans: Vec::new(),
             version,
             deleted_runs: Arc::default(),
             rows: None,
@@ -66,6 +71,7 @@ impl Sources {
             active: Arc::clone(&memtables[0]),
             frozen: memtables[1..].to_vec(),
             frozen_bytes: bytes_of(&memtables[1..]),
+            loans: Vec::new(),
             version,
             deleted_runs: Arc::default(),
             rows: None,
@@ -140,6 +146,15 @@ impl Sources {
         std::iter::once(&self.active).chain(&self.frozen)
     }
 
+    /// How many memtables the block cache has given up memory for.
+    pub(super) fn borrowed_count(&self) -> usize {
+        self.loans.len()
+    }
+
+    pub(super) fn memtables_max(&self, limits: &Limits) -> usize {
+        limits.memtables_max.saturating_add(self.borrowed_count())
+    }
+
     /// Whether the frozen memtables and L0 are both below their write stall limits.
     pub(super) fn accept_writes(&self, limits: &Limits) -> bool {
         self.memtables_fit(limits) && self.version.level(0).len() < limits.level_0_stop_tables
@@ -147,9 +162,9 @@ impl Sources {
 
     /// One batch can be many times the size of a memtable, so the count alone does not bound memory.
     pub(super) fn memtables_fit(&self, limits: &Limits) -> bool {
-        let bytes_max = limits.memtable_bytes.saturating_mul(limits.memtables_max);
-        self.frozen_weight() < limits.memtables_max
-            && self.frozen_bytes < bytes_max.max(STALL_BYTES_MIN)
+        let count_max = self.memtables_max(limits);
+        let bytes_max = limits.memtable_bytes.saturating_mul(count_max);
+        self.frozen_weight() < count_max && self.frozen_bytes < bytes_max.max(STALL_BYTES_MIN)
     }
 
     /// Whether any value has an expiry time.
@@ -179,12 +194,14 @@ impl Sources {
 
     /// How full the memtables are.
     pub(super) fn pressure(&self, limits: &Limits) -> Pressure {
-        long(self.frozen_weight()) * STOPPED_FROM / long(limits.memtables_max)
+        long(self.frozen_weight()) * STOPPED_FROM / long(self.memtables_max(limits))
     }
 
     /// What the memtables can take before writes stall.
     pub(super) fn free_bytes(&self, limits: &Limits) -> usize {
-        let count = limits.memtables_max.saturating_sub(self.frozen_weight());
+        let count = self
+            .memtables_max(limits)
+            .saturating_sub(self.frozen_weight());
         limits
             .memtable_bytes
             .saturating_mul(count)
@@ -225,6 +242,7 @@ impl Sources {
         Self {
             active: Arc::new(self.active.similar(start, Arc::clone(reclaimer))),
             frozen_bytes: bytes_of(&frozen),
+            loans: self.loans.clone(),
             frozen,
             version: Arc::clone(&self.version),
             deleted_runs: Arc::clone(&self.deleted_runs),
@@ -241,6 +259,15 @@ impl Sources {
         }
     }
 
+    /// The same sources with further `loans`, unless they were cleared meanwhile.
+    pub(super) fn with_loans(&self, loans: &[Arc<CacheLoan>]) -> Self {
+        let mut sources = self.with_version(&self.version, &[]);
+        if !self.frozen.is_empty() {
+            sources.loans.extend_from_slice(loans);
+        }
+        sources
+    }
+
     /// The same sources with `version` in place of the old one and of the `flushed` memtables.
     pub(super) fn with_version(&self, version: &Arc<Version>, flushed: &[Arc<Memtable>]) -> Self {
         let waits = |memtable: &&Arc<Memtable>| {
@@ -251,6 +278,11 @@ impl Sources {
         Self {
             active: Arc::clone(&self.active),
             frozen_bytes: bytes_of(&frozen),
+            loans: if frozen.is_empty() {
+                Vec::new()
+            } else {
+                self.loans.clone()
+            },
             frozen,
             version: Arc::clone(version),
             deleted_runs: Arc::clone(&self.deleted_runs),

@@ -41,7 +41,7 @@ use crate::entries::batch::Change;
 use crate::entries::internal_key::Kind;
 use crate::entries::sequence_number::SequenceNumber;
 
-pub(crate) use cache::{BlockCache, TableId};
+pub(crate) use cache::{BlockCache, CacheLoan, TableId};
 pub(crate) use cursor::SstableCursor;
 pub(crate) use entry_cursor::EntryCursor;
 pub(crate) use error::SstableError;

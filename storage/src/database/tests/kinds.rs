@@ -6,6 +6,7 @@ mod damage;
 mod golden;
 mod lending;
 mod loads;
+mod loans;
 mod read_costs;
 mod readers;
 mod rewrites;

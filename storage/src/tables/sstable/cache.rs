@@ -4,7 +4,9 @@
 //! blocks, each as much as it has ever used; ordinary blocks have the rest.
 
 mod frame_pool;
+mod loan;
 mod nodes;
+mod retired;
 
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::{Arc, OnceLock};
@@ -13,6 +15,7 @@ use bytes::Bytes;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
+pub(crate) use self::loan::CacheLoan;
 use self::nodes::{CachedNode, Nodes};
 use super::block::Block;
 use super::counters::ReadCounters;
@@ -63,10 +66,14 @@ pub(crate) struct BlockCache {
     nodes: OnceLock<Arc<Nodes>>,
     /// The limit for blocks and rows together.
     bytes_max: u64,
+    /// The part of it that each [`CacheLoan`] has taken, in all.
+    lent_bytes: AtomicU64,
     /// The size that the rows may reach before the memory is divided again.
     planned_row_bytes: AtomicU64,
     /// The same for the large blocks. Locked while the memory is divided.
     planned_large_bytes: Mutex<u64>,
+    /// What [`BlockCache::retire_pages`] has left for later.
+    retired: Mutex<Vec<Vec<BlockKey>>>,
     counters: ReadCounters,
     /// The lookups that earlier flushes have not used up; see [`BlockCache::take_demand`].
     demand_left: AtomicU64,
@@ -134,8 +141,10 @@ impl BlockCache {
             rows: Arc::new(RowCache::new(bytes / 8 * ROW_EIGHTHS_MAX)),
             nodes: OnceLock::new(),
             bytes_max: bytes,
+            lent_bytes: AtomicU64::new(0),
             planned_row_bytes: AtomicU64::new(0),
             planned_large_bytes: Mutex::new(0),
+            retired: Mutex::default(),
             demand_left: AtomicU64::new(0),
             counters: ReadCounters::default(),
             files: None,
@@ -196,7 +205,7 @@ impl BlockCache {
         }
     }
 
-    /// Lowers the sizes of the block caches to what rows and large blocks leave.
+    /// Sets the sizes of the block caches to what loans, rows and large blocks leave.
     fn divide(&self) {
         let mut large = lock(&self.planned_large_bytes);
         let eighths = |count| self.bytes_max / 8 * count;
@@ -205,12 +214,13 @@ impl BlockCache {
         let rows = ahead(self.rows.peak_bytes()).min(eighths(ROW_EIGHTHS_MAX));
         self.planned_row_bytes.store(rows, Ordering::Relaxed);
         let ordinary_min = eighths(ORDINARY_EIGHTHS_MIN);
-        let large_max = (self.bytes_max - ordinary_min - rows).min(eighths(LARGE_EIGHTHS_MAX));
+        let unlent = self.bytes_max - self.lent_bytes.load(Ordering::Relaxed);
+        let large_max = (unlent - ordinary_min - rows).min(eighths(LARGE_EIGHTHS_MAX));
         self.large.set_capacity(large_max);
         *large = ahead(self.large.weight()).max(*large).min(large_max);
         let ceded = rows.saturating_mul(CEDING_FACTOR);
         let taken = ceded.min(eighths(ROW_EIGHTHS_MAX)) + *large;
-        let ordinary = self.bytes_max.saturating_sub(taken);
+        let ordinary = unlent.saturating_sub(taken);
         let reserved = self.nodes.get().map_or(0, |nodes| nodes.reserved_bytes);
         self.blocks
             .set_capacity(ordinary.max(ordinary_min) - reserved);

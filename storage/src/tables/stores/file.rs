@@ -292,6 +292,12 @@ impl StoreFile {
         self.parts.cache.note_demand();
     }
 
+    /// Like `uncache` for each offset and stamp. It takes little time, however many there are.
+    pub(super) fn retire(&self, pages: impl ExactSizeIterator<Item = (u64, u64)>) {
+        let pages = pages.map(|(offset, stamp)| (self.id.stamped(stamp), offset));
+        self.parts.cache.retire_pages(pages);
+    }
+
     /// Frees the memory of cached bytes that were replaced.
     pub(crate) fn uncache(&self, offset: u64, stamp: u64) {
         self.parts.cache.remove_page(self.id.stamped(stamp), offset);

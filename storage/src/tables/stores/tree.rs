@@ -284,9 +284,7 @@ impl Tree {
 impl Drop for Tree {
     fn drop(&mut self) {
         let replaced = self.replaced.get_mut();
-        for key in replaced.unwrap_or_else(PoisonError::into_inner) {
-            key.remove(&self.file);
-        }
+        CacheKey::retire(replaced.unwrap_or_else(PoisonError::into_inner), &self.file);
     }
 }
 

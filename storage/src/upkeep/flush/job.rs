@@ -60,7 +60,7 @@ impl FlushParts {
     }
 }
 
-/// Flushes and installs, and frees memtables.
+/// Flushes and installs, and frees memtables and replaced pages.
 pub(crate) struct FlushJob {
     role: Role,
     parts: FlushParts,
@@ -95,7 +95,8 @@ impl Job for FlushJob {
         if !matches!(self.work, Work::Flush(_)) && self.update_lock.take().is_some() {
             self.control.set_flushing(self.role, false);
         }
-        if self.control.reclaimer().free_one() {
+        let has_freed = self.control.reclaimer().free_one();
+        if self.parts.catalog.cache().remove_retired() || has_freed {
             next = Next::Again;
         }
         // One job must not miss waiters that the other has taken and is about to put back.
@@ -222,7 +223,7 @@ impl FlushJob {
         if !flush.is_written() {
             return match flush.write_some() {
                 Ok(next) => {
-                    flush.forecast(&*self.parts.clock);
+                    flush.pace_writers(&self.parts);
                     self.work = Work::Flush(flush);
                     next
                 }

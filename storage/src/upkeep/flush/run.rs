@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_seams::{Clock, Monotonic, Next};
+use kelp_seams::{Monotonic, Next};
 
 use super::FlushParts;
 use super::log_wait::LogWait;
@@ -40,6 +40,8 @@ pub(super) struct Flush {
     output: Output,
     /// Whether the merge has ended.
     is_merged: bool,
+    /// Whether it updates a tree with keys that were written out of order.
+    is_scattered: bool,
     /// The keys that a store has been given.
     stored_count: usize,
     log: LogWait,
@@ -98,8 +100,11 @@ impl Flush {
         let sources = keyspace.sources();
         let version = sources.version();
         let kind = StoreKind::of(version.options().kind());
-        let mut memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
-        if kind == Some(StoreKind::Tree) && MemtableMerge::ascends(&memtables) {
+        let count = keyspace.flush_count_on_loan(&sources);
+        let mut memtables = sources.oldest_frozen(count.unwrap_or(FLUSH_MEMTABLES_MAX));
+        let is_tree = kind == Some(StoreKind::Tree);
+        let is_scattered = is_tree && !MemtableMerge::ascends(&memtables);
+        if is_tree && !is_scattered {
             // They share no key and hardly a page, so a merge would only free the oldest later.
             memtables = sources.oldest_frozen(1);
         }
@@ -131,6 +136,7 @@ impl Flush {
             last_sequence,
             output,
             is_merged: false,
+            is_scattered,
             stored_count: 0,
             // The memtables are already frozen, so this covers all submissions before the freeze.
             log: LogWait::up_to(sources.logged_after(last_sequence), &parts.wal, control),
@@ -155,11 +161,22 @@ impl Flush {
         (bytes.sum(), self.begun)
     }
 
-    /// Tells the writers of a tree or hash keyspace how long it will still take.
-    pub(super) fn forecast(&self, clock: &dyn Clock) {
+    /// Tells the writers of a tree or hash keyspace how long it will still take, and gets them
+    /// more memtables if that helps.
+    pub(super) fn pace_writers(&self, parts: &FlushParts) {
+        if self.is_scattered {
+            self.keyspace.borrow_if_behind(
+                self.memtables.len(),
+                &parts.catalog,
+                parts.wal_bytes_max,
+            );
+        }
         if self.stored_count > 0 {
             let count = self.memtables.iter().map(|memtable| memtable.key_count());
-            let elapsed = clock.monotonic().saturating_duration_since(self.begun);
+            let elapsed = parts
+                .clock
+                .monotonic()
+                .saturating_duration_since(self.begun);
             self.keyspace
                 .flush_forecast()
                 .update(self.stored_count, count.sum(), elapsed);

@@ -250,6 +250,10 @@ impl CacheKey {
         file.cache(self.offset, self.stamp, bytes);
     }
 
+    pub(super) fn retire(keys: &[Self], file: &StoreFile) {
+        file.retire(keys.iter().map(|key| (key.offset, key.stamp)));
+    }
+
     pub(super) fn remove(self, file: &StoreFile) {
         file.uncache(self.offset, self.stamp);
     }

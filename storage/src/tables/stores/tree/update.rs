@@ -32,6 +32,10 @@ const CACHED_VALUE_BYTES_MAX: usize = 64 << 10;
 /// leaves are not cached: no update will need them, and they would displace other data.
 const CACHED_APPEND_BYTES_MAX: usize = 1 << 20;
 
+/// Further nodes of a tree that is not being read leave the cache as they are replaced, so that the
+/// new ones can have their memory.
+const REPLACED_UNREAD_MAX: usize = 1_024;
+
 /// An update, whose pass begins with the first call that can return an error.
 pub(super) struct TreeUpdate {
     base: Arc<Tree>,
@@ -340,7 +344,11 @@ impl Merge {
 
     fn release(&mut self, child: &Child) {
         self.builder.writer.release(&child.extent);
-        self.replaced.push(child.cache_key());
+        if self.replaced.len() < REPLACED_UNREAD_MAX || self.base.was_read.load(Ordering::Relaxed) {
+            self.replaced.push(child.cache_key());
+        } else {
+            child.cache_key().remove(&self.base.file);
+        }
     }
 
     fn deleted_in(&mut self, subtree: &Subtree) -> Deleted {
