@@ -8,7 +8,9 @@ use clap::Parser;
 use kelp_storage::{Database, Durability, KeyspaceOptions};
 
 const VALUE: [u8; 100] = [7; 100];
-const KEPT_COUNT: u32 = 2_000;
+
+/// The first file of the log is short and not mapped. These records end within a later one.
+const KEPT_COUNT: u32 = 4_000;
 
 /// Enough for hundreds of pages of the log.
 const DELETE_COUNT: u32 = 100_000;
