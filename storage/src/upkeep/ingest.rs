@@ -249,6 +249,7 @@ impl Ingest {
             if let Some(lock) = &update_lock {
                 lock.end_tracking();
             }
+            let _merging = has_store.then(|| Turn::of_merge(&claimed));
             let exists = commit(&version, &|version| replacement.publish(version))?;
             return exists.then_some(()).ok_or(StorageError::KeyspaceDropped);
         }

@@ -1,12 +1,12 @@
 //! A bulk load beside a writer, on real threads.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use kelp_storage::testing::{Call, Hook, HookedFs, MemFs};
-use kelp_storage::{Database, Seams, StorageError, WriteBatch, WriteOptions};
+use kelp_storage::{Database, KeyspaceOptions, Seams, StorageError, WriteBatch, WriteOptions};
 
 use crate::KINDS;
 
@@ -60,5 +60,53 @@ fn a_load_finishes_beside_a_steady_writer_and_loses_none_of_its_writes() {
             assert_eq!(keyspace.get("loaded").unwrap().unwrap(), "new");
             assert_eq!(keyspace.len().unwrap(), count + 1);
         }
+    }
+}
+
+/// Makes one call during the next edit of the manifest.
+#[derive(Default)]
+struct AtEdit(Mutex<Option<Box<dyn FnOnce() + Send>>>);
+
+impl Hook for AtEdit {
+    fn before(&self, call: Call, path: &Path) {
+        if matches!(call, Call::Sync)
+            && path.to_string_lossy().contains("MANIFEST")
+            && let Some(action) = self.0.lock().unwrap().take()
+        {
+            action();
+        }
+    }
+}
+
+#[test]
+fn a_write_that_may_not_wait_is_refused_during_a_merge() {
+    for options in [KeyspaceOptions::tree(), KeyspaceOptions::hash()] {
+        let disk = Arc::new(HookedFs::new(MemFs::new(), AtEdit::default()));
+        let seams = Seams {
+            vfs: Arc::<HookedFs<AtEdit>>::clone(&disk),
+            ..Seams::system().unwrap()
+        };
+        let database = Database::builder("/data").seams(seams).open().unwrap();
+        let keyspace = database.keyspace_with("data", options).unwrap();
+        let mut load = database.ingest(&keyspace).unwrap();
+        load.add(b"loaded", b"new").unwrap();
+        let (report, reported) = mpsc::channel();
+        *disk.hook().0.lock().unwrap() = Some(Box::new(move || {
+            let (mut batch, (answer, answered)) = (WriteBatch::new(), mpsc::channel());
+            batch.insert("written", "");
+            let options = WriteOptions {
+                no_stall: true,
+                ..WriteOptions::default()
+            };
+            thread::spawn(move || drop(answer.send(keyspace.write_with(batch, options).err())));
+            report
+                .send(answered.recv_timeout(Duration::from_mins(1)))
+                .unwrap();
+        }));
+        load.finish().unwrap();
+        assert!(matches!(
+            reported.try_recv(),
+            Ok(Ok(Some(StorageError::Stalled)))
+        ));
     }
 }

@@ -48,12 +48,18 @@ pub(crate) struct Turn<'a> {
 impl<'a> Turn<'a> {
     /// Claims `keyspaces` for attempts that take about `duration`, and waits for earlier claims.
     pub(super) fn take(keyspaces: &'a [&'a Keyspace], duration: Duration) -> Self {
-        Self::claim(keyspaces, duration, false)
+        Self::claim(keyspaces, duration, false).awaited()
     }
 
     /// Like `take`, for a bulk load.
     pub(crate) fn of_load(keyspaces: &'a [&'a Keyspace], duration: Duration) -> Self {
-        Self::claim(keyspaces, duration, true)
+        Self::claim(keyspaces, duration, true).awaited()
+    }
+
+    /// For a load that has the writer lock, so that a write that may not wait does not queue for it.
+    /// It waits for no other thread, so no writer needs to end its claim.
+    pub(crate) fn of_merge(keyspaces: &'a [&'a Keyspace]) -> Self {
+        Self::claim(keyspaces, Duration::from_hours(24), true)
     }
 
     fn claim(keyspaces: &'a [&'a Keyspace], duration: Duration, is_load: bool) -> Self {
@@ -65,16 +71,19 @@ impl<'a> Turn<'a> {
                 .saturating_mul(WAIT_FACTOR)
                 .saturating_add(WAIT_MIN),
         };
-        let all = keyspaces.iter().map(|keyspace| &keyspace.shared.turns);
-        for turns in all.clone() {
+        for turns in keyspaces.iter().map(|keyspace| &keyspace.shared.turns) {
             let mut claims = lock(&turns.claims);
             claims.insert(number, claim);
             turns.is_claimed.store(true, Ordering::Relaxed);
         }
-        for turns in all {
-            turns.wait_before(lock(&turns.claims), number);
-        }
         Self { number, keyspaces }
+    }
+
+    fn awaited(self) -> Self {
+        for turns in self.keyspaces.iter().map(|keyspace| &keyspace.shared.turns) {
+            turns.wait_before(lock(&turns.claims), self.number);
+        }
+        self
     }
 }
 
