@@ -179,6 +179,12 @@ impl FlushForecast {
         self.nanos.store(0, Ordering::Relaxed);
     }
 
+    /// The longest pause. A large batch must pay all its delay, or the memtables fill early. Half of
+    /// the time that is left allows for a wrong forecast.
+    pub(crate) fn pause_max(&self) -> Duration {
+        PAUSE_MAX.max(Duration::from_nanos(self.nanos.load(Ordering::Relaxed) / 2))
+    }
+
     /// The delay for a write of `bytes` that makes `free_bytes` of the memtables last until then.
     pub(crate) fn delay(&self, bytes: usize, free_bytes: usize) -> Duration {
         let left = u128::from(self.nanos.load(Ordering::Relaxed));
@@ -216,9 +222,14 @@ const MEASURED_BYTES_MIN: u64 = 1 << 20;
 
 impl Throttle {
     /// Adds the delay `delay` at `now`, and returns how long the writer must pause.
-    pub(crate) fn add(&self, delay: Duration, now: Monotonic) -> Option<Duration> {
+    pub(crate) fn add(
+        &self,
+        delay: Duration,
+        now: Monotonic,
+        pause_max: Duration,
+    ) -> Option<Duration> {
         let (delay, now) = (nanos(delay), now.as_nanos());
-        let latest = now.saturating_add(nanos(PAUSE_MAX));
+        let latest = now.saturating_add(nanos(pause_max));
         let next = |next_write_at: u64| next_write_at.max(now).saturating_add(delay).min(latest);
         let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
         let before = self
@@ -322,23 +333,40 @@ mod tests {
     }
 
     #[test]
+    fn large_batches_are_paced_through_a_long_flush() {
+        let (forecast, throttle) = (FlushForecast::default(), Throttle::default());
+        let (mut free_bytes, mut now) = (64_usize << 20, Duration::from_millis(100));
+        while now < Duration::from_secs(12) {
+            forecast.update(usize::try_from(now.as_millis()).unwrap(), 12_000, now);
+            let (delay, at) = (
+                forecast.delay(2 << 20, free_bytes),
+                Monotonic::from_nanos(nanos(now)),
+            );
+            let pause = throttle.add(delay, at, forecast.pause_max()).unwrap();
+            assert!(pause < Duration::from_secs(1), "{pause:?}");
+            now += pause;
+            free_bytes = free_bytes.checked_sub(2 << 20).expect("no write stalls");
+        }
+    }
+
+    #[test]
     fn a_writer_below_the_target_rate_never_waits() {
         let (throttle, delay) = (Throttle::default(), Duration::from_micros(500));
         let mut now = Monotonic::from_nanos(1 << 40);
         for _ in 0..1_000 {
-            assert_eq!(throttle.add(delay, now), None);
+            assert_eq!(throttle.add(delay, now, PAUSE_MAX), None);
             now = now + delay;
         }
         let mut waited = Duration::ZERO;
         for _ in 0..1_000 {
-            let pause = throttle.add(delay, now).unwrap_or_default();
+            let pause = throttle.add(delay, now, PAUSE_MAX).unwrap_or_default();
             waited += pause;
             now = now + pause;
         }
         let due = delay * 1_000;
         assert!(waited <= due && waited + PAUSE_MIN >= due, "{waited:?}");
-        let far = throttle.add(Duration::from_hours(1), now);
-        let next = throttle.add(delay, now);
+        let far = throttle.add(Duration::from_hours(1), now, PAUSE_MAX);
+        let next = throttle.add(delay, now, PAUSE_MAX);
         assert_eq!([far, next], [Some(PAUSE_MAX); 2]);
     }
 }

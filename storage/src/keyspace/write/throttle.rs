@@ -75,7 +75,10 @@ impl Keyspace {
 
     fn pace(&self, log: &GroupCommit, delay: Duration) {
         if !delay.is_zero()
-            && let Some(pause) = self.shared.throttle.add(delay, log.now())
+            && let Some(pause) =
+                self.shared
+                    .throttle
+                    .add(delay, log.now(), self.flush_forecast().pause_max())
         {
             log.pause(pause);
             let counters = self.shared.control.counters();
