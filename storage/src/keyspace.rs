@@ -439,7 +439,11 @@ impl Keyspace {
         let was_stalled = !before.accept_writes(&shared.limits);
         shared.control.count_stalled(was_stalled, !has_room);
         let stalled = shared.stalls.note(has_room);
+        let has_loans = sources.borrowed_count() > 0;
         drop(sources);
+        if !has_loans {
+            before.repay_loans();
+        }
         // Free the old sources outside the lock.
         drop(before);
         if stalled {

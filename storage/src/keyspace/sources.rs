@@ -151,6 +151,11 @@ impl Sources {
         self.loans.len()
     }
 
+    /// Ends the loans, although a view may keep these sources for long.
+    pub(super) fn repay_loans(&self) {
+        self.loans.iter().for_each(|loan| loan.repay());
+    }
+
     pub(super) fn memtables_max(&self, limits: &Limits) -> usize {
         limits.memtables_max.saturating_add(self.borrowed_count())
     }

@@ -60,6 +60,7 @@ fn the_cache_the_log_and_the_own_count_each_limit_a_loan() {
     ] {
         let mut fixture = filled(KeyspaceKind::Tree, cache_size, log_size);
         assert_eq!(outrun(&mut fixture, scattered), counts);
+        let _old_view = fixture.view();
         fixture.flush();
         fixture.check();
         let ascending = outrun(&mut fixture, |count| KEY_COUNT + count);

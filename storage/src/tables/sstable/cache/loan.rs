@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use super::{BlockCache, ORDINARY_EIGHTHS_MIN, ROW_EIGHTHS_MAX};
-use crate::base::sync::atomic::Ordering;
+use crate::base::sync::atomic::{AtomicU64, Ordering};
 
 /// All loans together leave the rows their share, and the ordinary blocks their minimum.
 const LENT_EIGHTHS_MAX: u64 = 8 - ROW_EIGHTHS_MAX - ORDINARY_EIGHTHS_MIN;
 
-/// The cache is smaller by its bytes until it is dropped.
+/// The cache is smaller by its bytes until it is repaid or dropped.
 pub(crate) struct CacheLoan {
     cache: Arc<BlockCache>,
-    bytes: u64,
+    bytes: AtomicU64,
 }
 
 impl CacheLoan {
@@ -24,17 +24,22 @@ impl CacheLoan {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .ok()?;
         cache.divide();
-        let cache = Arc::clone(cache);
+        let (cache, bytes) = (Arc::clone(cache), AtomicU64::new(bytes));
         Some(Self { cache, bytes })
+    }
+
+    pub(crate) fn repay(&self) {
+        let bytes = self.bytes.swap(0, Ordering::Relaxed);
+        if bytes > 0 {
+            self.cache.lent_bytes.fetch_sub(bytes, Ordering::Relaxed);
+            self.cache.divide();
+        }
     }
 }
 
 impl Drop for CacheLoan {
     fn drop(&mut self) {
-        self.cache
-            .lent_bytes
-            .fetch_sub(self.bytes, Ordering::Relaxed);
-        self.cache.divide();
+        self.repay();
     }
 }
 
