@@ -28,6 +28,7 @@ use tokio::sync::Notify;
 
 use crate::base::lock::lock;
 pub(super) use credit::credit_of;
+use credit::{Price, Prices};
 use effects::Effects;
 use notice::{LEASE, Notice};
 
@@ -49,8 +50,9 @@ struct State {
     /// Each with its end.
     notices: BTreeMap<Holder, (Notice, Monotonic)>,
     hold_count: u64,
-    /// The bytes of commands that may still be proposed. `None`: writes are not paced.
+    /// The bytes that writes may still add. `None`: writes are not paced.
     credit: Option<u64>,
+    prices: Prices,
     evictions: credit::Evictions,
     /// In order of arrival, and at most one of each connection.
     waits: Vec<Weak<Wait>>,
@@ -65,7 +67,7 @@ enum Holder {
 /// A held write's place in the queue. Dropping it leaves the queue.
 pub(crate) struct Wait {
     /// The credit that it needs; `None` if it waits for a key.
-    bytes: Option<u64>,
+    price: Option<Price>,
     is_over: AtomicBool,
     waker: AtomicWaker,
 }
@@ -97,22 +99,19 @@ impl Holds {
                 return false;
             }
         }
-        let has_paid = wait.take().is_some_and(|wait| wait.bytes.is_some());
-        let bytes = commands.len() as u64;
-        let mut state = lock(&self.state);
-        if !state.has_keys() && (has_paid || state.pay(bytes)) {
+        let has_paid = wait.take().is_some_and(|wait| wait.price.is_some());
+        if has_paid && !self.has_keys() {
             return true;
         }
-        // A command may have megabytes.
-        drop(state);
+        // Outside the lock, because a command may have megabytes.
         let effects = Effects::of(commands);
         let mut state = lock(&self.state);
-        let is_held = state.holds(&effects);
-        if !is_held && (has_paid || !effects.adds_data || state.pay(bytes)) {
+        let (is_held, price) = (state.holds(&effects), state.prices.of(commands, &effects));
+        if !is_held && (has_paid || !effects.adds_data || state.pay(price)) {
             return true;
         }
         let new = wait.insert(Arc::new(Wait {
-            bytes: (!is_held).then_some(bytes),
+            price: (!is_held).then_some(price),
             is_over: AtomicBool::new(false),
             waker: AtomicWaker::new(),
         }));
@@ -228,7 +227,7 @@ impl Holds {
             .iter()
             .filter_map(Weak::upgrade)
         {
-            if wait.bytes.map_or(has_other_keys, |bytes| state.pay(bytes)) {
+            if wait.price.map_or(has_other_keys, |price| state.pay(price)) {
                 wait.is_over.store(true, Ordering::Release);
                 wait.waker.wake();
             } else {
@@ -279,9 +278,12 @@ impl State {
     }
 
     /// Any credit is enough for one write, so that a large one does not wait for ever.
-    fn pay(&mut self, bytes: u64) -> bool {
-        let has_credit = self.credit != Some(0);
-        self.credit = self.credit.map(|credit| credit.saturating_sub(bytes));
-        has_credit
+    fn pay(&mut self, price: Price) -> bool {
+        match &mut self.credit {
+            Some(0) => return false,
+            Some(credit) => *credit = credit.saturating_sub(self.prices.paid(price)),
+            None => {}
+        }
+        true
     }
 }

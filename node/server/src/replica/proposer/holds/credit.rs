@@ -5,6 +5,7 @@ use std::time::Duration;
 use kelp_raft::{COSTS_FEATURES, LogIndex};
 use kelp_seams::Monotonic;
 
+use super::effects::Effects;
 use crate::base::lock::lock;
 use crate::replica::Replica;
 
@@ -17,11 +18,15 @@ const EVICTED_EXCESS_DIVISOR: u64 = 8;
 /// How often they get it. Each time, one write may exceed its credit.
 const EVICTED_PERIOD: Duration = Duration::from_millis(250);
 
-/// Each member takes a share of the space. This many more are left, because the rows of small
-/// elements have several times the bytes of their commands.
+/// Each member takes a share of the space. This many more are left, because a [`Price`] is an estimate.
 const SPARE_SHARES: u64 = 3;
 
-/// The bytes of commands; `None` if nothing is evicted. Above half the limit, the node gets none until
+/// A command that can store any amount pays this fraction of the limit. At the limit, a node so
+/// admits thousands of them a second, and with [`UNBOUNDED_BYTES_MAX`] more in a large cache.
+const UNBOUNDED_DIVISOR: u64 = 4_096;
+const UNBOUNDED_BYTES_MAX: u64 = 16 << 10;
+
+/// In bytes of data; `None` if nothing is evicted. Above half the limit, the node gets none until
 /// it has applied its writes up to `answered`, which its estimate would lack.
 pub(crate) fn credit_of(replica: &Replica, answered: Option<LogIndex>) -> Option<u64> {
     let (raft, proposer) = (&replica.raft, &replica.proposer);
@@ -32,7 +37,8 @@ pub(crate) fn credit_of(replica: &Replica, answered: Option<LogIndex>) -> Option
     if !evicts || raft.features() < COSTS_FEATURES {
         return None;
     }
-    let (status, in_flight) = (raft.status(), proposer.lock().bytes() as u64);
+    let (status, unanswered) = (raft.status(), proposer.lock().bytes() as u64);
+    let in_flight = lock(&proposer.holds.state).prices.update(limit, unanswered);
     let estimate = raft.counts().estimate(raft.now());
     let bytes = estimate.bytes.saturating_sub(proposer.holds.exempt_bytes());
     if status.applied < answered && bytes > limit / 2 {
@@ -49,6 +55,51 @@ pub(crate) fn credit_of(replica: &Replica, answered: Option<LogIndex>) -> Option
     let evicted = evicted_count.saturating_mul(bytes / key_count.max(1));
     let usual = share(space(EXCESS_DIVISOR)).saturating_sub(in_flight);
     Some(usual.max(share(evicted.min(space(EVICTED_EXCESS_DIVISOR)))))
+}
+
+/// The credit that writes take.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Price {
+    command_bytes: u64,
+    /// What they may store beyond that.
+    extra_bytes: u64,
+}
+
+/// Sets the prices, and remembers those of the writes that the estimate of the data lacks.
+#[derive(Default)]
+pub(super) struct Prices {
+    unbounded_bytes: u64,
+    in_flight: Price,
+}
+
+impl Prices {
+    pub(super) fn of(&self, commands: &[u8], effects: &Effects) -> Price {
+        Price {
+            command_bytes: commands.len() as u64,
+            extra_bytes: effects.row_bytes + effects.unbounded_count * self.unbounded_bytes,
+        }
+    }
+
+    /// Records a payment, and returns its bytes.
+    pub(super) fn paid(&mut self, price: Price) -> u64 {
+        self.in_flight.command_bytes += price.command_bytes;
+        self.in_flight.extra_bytes += price.extra_bytes;
+        price.command_bytes + price.extra_bytes
+    }
+
+    /// Returns the price of the commands that have no answer yet, at the rate of recent payments.
+    pub(super) fn update(&mut self, limit: u64, unanswered_bytes: u64) -> u64 {
+        self.unbounded_bytes = (limit / UNBOUNDED_DIVISOR).min(UNBOUNDED_BYTES_MAX);
+        let Price {
+            command_bytes,
+            extra_bytes,
+        } = &mut self.in_flight;
+        if unanswered_bytes < *command_bytes {
+            *extra_bytes = extra_bytes.saturating_mul(unanswered_bytes) / *command_bytes;
+            *command_bytes = unanswered_bytes;
+        }
+        unanswered_bytes + *extra_bytes
+    }
 }
 
 /// The evicted keys that writes have had their share of.

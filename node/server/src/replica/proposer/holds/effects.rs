@@ -4,16 +4,24 @@ use bytes::Bytes;
 use kelp_raft::access::Credential;
 use kelp_raft::{CommandHead, Commands, OperationRef};
 use kelp_redis::Request;
-use kelp_redis::command::Command;
+use kelp_redis::command::{Command, Group};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::route::Route;
+use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::Flag;
+
+/// What the row of an element has besides its collection's key and the bytes of the command.
+const ROW_BYTES: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Effects {
     /// The hashes of the keys that the writes name.
     pub(super) keys: Vec<u64>,
     pub(super) adds_data: bool,
+    /// What the rows of their elements may add to the bytes of the commands.
+    pub(super) row_bytes: u64,
+    /// The commands whose own size does not bound what they store.
+    pub(super) unbounded_count: u64,
     /// A script may also write keys that it does not name.
     pub(super) has_script: bool,
 }
@@ -74,11 +82,30 @@ impl Effects {
             if command.may_write() {
                 let is_script = command.route == Route::ViewThenLog;
                 self.has_script |= is_script;
-                self.adds_data |=
-                    is_script || (command.has(Flag::DenyOom) && command.pop().is_none());
+                if is_script || (command.has(Flag::DenyOom) && command.pop().is_none()) {
+                    self.add_data(command, words);
+                }
                 let keys = command.keys_of(words).into_iter();
                 self.keys.extend(keys.map(|key| key_hash(database, key)));
             }
         }
+    }
+
+    fn add_data(&mut self, command: &Command, words: &[Bytes]) {
+        self.adds_data = true;
+        let is_unbounded = match command.group {
+            // They have an offset.
+            Group::Bitmap => true,
+            Group::String => command.name == "setrange",
+            Group::Geo | Group::Hash | Group::List | Group::Set | Group::SortedSet => {
+                if let [_, key, elements @ ..] = words {
+                    self.row_bytes += (elements.len() * (key.len() + ROW_BYTES)) as u64;
+                }
+                !has_only_one_key(command)
+            }
+            Group::Stream => false,
+            _ => command.route == Route::Staged || !has_only_one_key(command),
+        };
+        self.unbounded_count += u64::from(is_unbounded);
     }
 }

@@ -40,6 +40,30 @@ fn credit_goes_to_the_write_that_has_waited_longest() {
 }
 
 #[test]
+fn a_write_pays_for_what_it_may_store_until_it_is_answered() {
+    for (line, extra_bytes) in [
+        ("mset a 1 b 2", 0),
+        ("xadd a * f v", 0),
+        ("pfadd a m", 0),
+        ("rpush list 1 2 3", 60),
+        ("setrange a 8000 x", 1_000),
+        ("setbit a 8000 1", 1_000),
+        ("copy a b", 1_000),
+        ("restore a 0 payload", 1_000),
+        ("sunionstore ab c", 1_018),
+        ("kelp.once id eval code 0", 1_000),
+    ] {
+        let (holds, bytes) = (Holds::default(), encoded(line).len() as u64);
+        let in_flight = |count| lock(&holds.state).prices.update(4_096_000, count * bytes);
+        let price = bytes + extra_bytes;
+        holds.grant(Some(2 * price - in_flight(0)));
+        let admitted = [(); 3].map(|()| admit(&holds, line, &mut None));
+        assert_eq!(admitted, [true, true, false], "{line}");
+        assert_eq!([2, 1, 0].map(in_flight), [2 * price, price, 0], "{line}");
+    }
+}
+
+#[test]
 fn a_hold_ends_with_its_time_its_leader_or_its_command() {
     let (holds, end) = (Holds::default(), Monotonic::from_nanos(9));
     let hold = holds.begin();
