@@ -104,16 +104,37 @@ async fn pop(context: Arc<RedisContext>, waiter: Arc<Waiter>) {
         .propose_unheld(call, Purpose::Pop(&waiter.client))
         .await;
     let is_final = match &result {
-        // The key may have another type, which does not end a wait.
         Ok(executed) if executed.reply.starts_with(b"-") => {
             waiter.has_failed.store(true, Ordering::Relaxed);
-            false
+            // After any other error it goes on waiting, as it does on a key of another type.
+            has_wrong_destination(&context, &waiter).await
         }
         Ok(executed) => !executed.is_blocked,
         Err(failure) => failure.is_in_doubt(),
     };
     queues.release(waiter.id, is_final.then_some(result));
     queues.wake(&waiter);
+}
+
+/// Whether it moves an element to a key of another type. The dispatcher would find that too, but
+/// only if no later waiter takes the element first.
+async fn has_wrong_destination(context: &RedisContext, waiter: &Arc<Waiter>) -> bool {
+    let (words, sources) = (&waiter.call.request.commands[0], &waiter.blocked.keys);
+    let keys = Command::resolve(words).map_or(Vec::new(), |command| command.keys_of(words));
+    let Some(destination) = keys.into_iter().find(|key| !sources.contains(key)).cloned() else {
+        return false;
+    };
+    let (view, waiter) = (context.replica().raft.state().view(), Arc::clone(waiter));
+    let is_wrong = context.on_disk(move || {
+        let mut view = view.redis(0)?;
+        let mut has_other_type = |key: &[u8]| {
+            let head = view.head(waiter.call.database, key);
+            head.map(|head| head.is_some_and(|head| head.kind != waiter.blocked.kind))
+        };
+        Ok(has_other_type(&destination)? && !has_other_type(&waiter.blocked.keys[0])?)
+    });
+    // The dispatcher reports a read that fails.
+    is_wrong.await.unwrap_or(false)
 }
 
 /// About how many elements a push of `word_count` words adds to its key.
