@@ -13,6 +13,21 @@ const DECODED_BYTES_MAX: u64 = WORK_MAX / 2;
 /// How much more memory than the payload all parts may take. They are not compressed.
 const GROWTH_BYTES_MAX: usize = 64 << 20;
 
+const TOO_LARGE: Error = Error::of("ERR the payload is too large after decompression");
+
+/// The decoded size of a valid payload that needs only one part. It reads no more than that.
+#[doc(hidden)]
+pub fn bytes_of_one_part(payload: &[u8]) -> Option<usize> {
+    let (body, version) = unseal(payload)?;
+    let (mut decoder, mut bytes) = (Decoder::new(body, PART_BYTES as u64), 0);
+    let format = decoder.format(version).ok()?;
+    let read = decoder.value(format, &mut |element| {
+        bytes += element.bytes();
+        (bytes <= PART_BYTES).then_some(()).ok_or(TOO_LARGE)
+    });
+    read.is_ok().then_some(bytes)
+}
+
 /// Returns no parts for a payload that needs only one.
 #[doc(hidden)]
 pub fn split_payload(payload: &[u8]) -> Result<Vec<Bytes>> {
@@ -52,9 +67,7 @@ pub fn split_payload(payload: &[u8]) -> Result<Vec<Bytes>> {
         elements.push(element);
         (held_bytes + part_bytes <= payload.len() + GROWTH_BYTES_MAX)
             .then_some(())
-            .ok_or(Error::of(
-                "ERR the payload is too large after decompression",
-            ))
+            .ok_or(TOO_LARGE)
     })?;
     if !parts.is_empty() {
         parts.push(encode_payload(format.kind, &elements));

@@ -42,18 +42,26 @@ const MODIFIED: &str = "TRYAGAIN a source was modified again and again while the
 const STATE: usize = 1;
 const PAYLOAD: usize = 5;
 
+/// The first rows can show that a key is large, but only all rows that it is small.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sizing {
+    FirstRows,
+    AllRows,
+}
+
 impl Call {
     pub(super) fn staging(&self) -> Option<Staging> {
         Command::resolve(&self.request.commands[0]).ok()?.staging()
     }
 
-    /// The request that estimates the bytes of its first key, for [`bytes_in`].
-    pub(super) fn size_request(&self) -> Request {
+    /// The request for the bytes of its first key, for [`bytes_in`].
+    pub(super) fn size_request(&self, sizing: Sizing) -> Request {
         let key = self.request.commands[0][1].clone();
-        Request::command(
-            vec!["memory".into(), "usage".into(), key],
-            self.request.version,
-        )
+        let mut words = vec!["memory".into(), "usage".into(), key];
+        if sizing == Sizing::AllRows {
+            words.extend(["samples", "0"].map(Bytes::from));
+        }
+        Request::command(words, self.request.version)
     }
 
     /// The hashes of the keys that must not change between its steps.
@@ -158,10 +166,19 @@ async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
             if is_full || raft.features() < COSTS_FEATURES {
                 return Ok(false);
             }
-            let (view, database, request) =
-                (raft.state().view(), call.database, call.size_request());
-            let size = context.on_disk(move || view.redis(0)?.execute(database, &request));
-            Ok(bytes_in(&size.await?.reply) > DIRECT_BYTES_MAX)
+            let (view, own) = (raft.state().view(), Arc::clone(call));
+            let is_large = move || {
+                for sizing in [Sizing::FirstRows, Sizing::AllRows] {
+                    let size = view
+                        .redis(0)?
+                        .execute(own.database, &own.size_request(sizing))?;
+                    if size.is_over_budget || bytes_in(&size.reply) > DIRECT_BYTES_MAX {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            };
+            context.on_disk(is_large).await
         }
         Some(Staging::Result) | None => {
             // A trial costs as much as the command.

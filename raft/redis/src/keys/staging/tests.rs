@@ -430,6 +430,8 @@ fn a_payload_in_parts_restores_what_was_dumped() {
         assert!(crate::rdb::split_payload(&payload[1..]).is_err());
         let mut parts = crate::rdb::split_payload(&payload).unwrap();
         assert_eq!(parts.len(), 3, "{add}");
+        let sizes = [&payload, &parts[2]].map(|own| crate::rdb::bytes_of_one_part(own).is_some());
+        assert_eq!(sizes, [false, true], "{add}");
         let mut other = server.clone();
         assert_eq!(restore_parts(&mut server, &parts), Reply::ok(), "{add}");
         assert!(

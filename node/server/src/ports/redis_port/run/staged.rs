@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_raft::CachedRequest;
 use kelp_redis::command::{Command, Staging};
+use kelp_redis::rdb::bytes_of_one_part;
 use kelp_redis::route::Route;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::{Overlay, Reply};
@@ -18,7 +19,7 @@ use super::parts::Parts;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::steps::{bytes_in, store};
+use crate::ports::redis_port::steps::{Sizing, bytes_in, store};
 
 /// Commands of this size together add a small part of what one command may store.
 const IN_FLIGHT_BYTES_MAX: usize = 256 << 10;
@@ -28,6 +29,9 @@ const TRIAL_WORK_MAX: u64 = 16 << 20;
 
 /// What a byte of a renamed or copied key counts towards that.
 const TRANSFER_BYTE_WORK: u64 = 16;
+
+/// Compression is at most 88-fold, so a payload of this size has under 100,000 elements.
+const UNREAD_PAYLOAD_BYTES_MAX: usize = 2 << 10;
 
 /// Only the last command of a pipeline can continue in steps.
 pub(crate) const GROWN: &str =
@@ -59,7 +63,7 @@ impl Staged {
     pub(crate) fn start(&mut self, parts: &mut Parts, mark: Mark, words: Vec<Bytes>) {
         let call = parts.connection.single_call(words);
         if call.staging() == Some(Staging::Payload) {
-            if mark.bytes <= IN_FLIGHT_BYTES_MAX {
+            if is_small_restore(parts, mark, &call) {
                 return hand_to_log(parts, mark, call);
             }
             return store_alone(parts, mark, call);
@@ -100,7 +104,8 @@ impl Staged {
     /// Whether it succeeds within a small budget, on what is in memory.
     fn is_small(&mut self, parts: &mut Parts, call: &Call) -> bool {
         // Only the source counts: a write in flight may free the destination.
-        let size = (call.staging() == Some(Staging::Transfer)).then(|| call.size_request());
+        let size =
+            (call.staging() == Some(Staging::Transfer)).then(|| call.size_request(Sizing::AllRows));
         let trial = CachedRequest {
             database: call.database,
             request: size.as_ref().unwrap_or(&call.request),
@@ -118,6 +123,17 @@ impl Staged {
         parts.time_slice.add(outcome.work);
         transfer_work < TRIAL_WORK_MAX && !matches!(outcome.reply, Reply::Error(_))
     }
+}
+
+fn is_small_restore(parts: &mut Parts, mark: Mark, call: &Call) -> bool {
+    let payload = &call.request.commands[0][3];
+    if mark.bytes > IN_FLIGHT_BYTES_MAX {
+        return false;
+    }
+    payload.len() <= UNREAD_PAYLOAD_BYTES_MAX
+        || bytes_of_one_part(payload)
+            .inspect(|bytes| parts.time_slice.add(*bytes as u64))
+            .is_some()
 }
 
 fn store_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
