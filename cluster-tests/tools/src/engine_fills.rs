@@ -1,5 +1,6 @@
 //! Writes to an open database after its volume was filled, for `scripts/checks/full-volumes`.
 
+use std::io::{Write, stdout};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -46,13 +47,14 @@ fn main() -> Result<()> {
             keyspace.insert(key.to_be_bytes(), VALUE)?;
         }
     }
+    #[expect(clippy::disallowed_methods, reason = "it runs on a real volume")]
     let status = Command::new("bash").args(["-ec", &fill]).status()?;
     ensure!(status.success(), "the command has failed");
     // Puts would be refused before they reach the log.
     let mut deletes = (KEPT_COUNT..KEPT_COUNT + DELETE_COUNT).zip(keyspaces.iter().cycle());
     match deletes.try_for_each(|(key, keyspace)| keyspace.remove(key.to_be_bytes())) {
-        Ok(()) => println!("the log had space"),
-        Err(error) => println!("{error}"),
+        Ok(()) => writeln!(stdout(), "the log had space")?,
+        Err(error) => writeln!(stdout(), "{error}")?,
     }
     Ok(())
 }
