@@ -30,6 +30,12 @@ pub(crate) use monitor::{MonitorParts, watch};
 /// Lifetime of a disk report: several report intervals.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 
+/// A new leader keeps the last refusal for this long, in which each node reports to it.
+const INHERITED_TIME: Duration = Duration::from_millis(1_200);
+
+const OWN_REFUSAL: &str =
+    "this node's disk is full to the last byte: write through another node; this clears by itself";
+
 /// The disk space state of the cluster, and the resulting refusal.
 #[derive(Default)]
 pub(crate) struct DiskSpace {
@@ -108,7 +114,8 @@ impl DiskSpace {
     ) -> Option<Arc<str>> {
         let mut full = lock(&self.full);
         full.retain(|_, reported_at| now.saturating_duration_since(*reported_at) <= REPORT_AGE_MAX);
-        let is_new = self.leads_newly(status.term, now);
+        let led_time = self.led_time(status.term, now);
+        let is_new = led_time < REPORT_AGE_MAX;
         let voters = status.members.iter().filter(|(_, member)| member.voter);
         let without: Vec<String> = voters
             .clone()
@@ -119,7 +126,9 @@ impl DiskSpace {
         let with_space = voters
             .filter(|(node, _)| (is_new || answering.contains(node)) && !full.contains_key(node));
         if without.is_empty() || with_space.count() > count / 2 {
-            return None;
+            let is_inherited =
+                |last: &Arc<str>| led_time < INHERITED_TIME && **last != *OWN_REFUSAL;
+            return self.refusal().filter(is_inherited);
         }
         let names = without.join(", ");
         let text = format!(
@@ -129,14 +138,14 @@ impl DiskSpace {
         Some(text.into())
     }
 
-    fn leads_newly(&self, term: Term, now: Monotonic) -> bool {
+    fn led_time(&self, term: Term, now: Monotonic) -> Duration {
         let mut led_since = lock(&self.led_since);
         let since = match *led_since {
             Some((known, since)) if known == term => since,
             _ => now,
         };
         *led_since = Some((term, since));
-        now.saturating_duration_since(since) < REPORT_AGE_MAX
+        now.saturating_duration_since(since)
     }
 }
 

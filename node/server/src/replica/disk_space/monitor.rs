@@ -8,7 +8,7 @@ use kelp_seams::{Clock, Executor, Monotonic};
 use kelp_storage::{Database, Reserve};
 
 use super::message::{self, Answer};
-use super::{DiskSpace, REPORT_AGE_MAX};
+use super::{DiskSpace, OWN_REFUSAL, REPORT_AGE_MAX};
 
 /// Poll interval. At a gigabyte per second the reserve lasts for half of it.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -89,7 +89,7 @@ impl Monitor {
         let heard = heard.filter(|(at, _)| now.saturating_duration_since(*at) <= REPORT_AGE_MAX);
         let of_cluster = heard.and_then(|(_, decision)| decision.clone());
         let log_waits = self.parts.database.metrics().disk_full;
-        let own = log_waits.then(own_refusal);
+        let own = log_waits.then(|| OWN_REFUSAL.into());
         self.parts.disk_space.decide(of_cluster.or(own));
     }
 
@@ -174,9 +174,4 @@ impl Monitor {
             }
         }
     }
-}
-
-fn own_refusal() -> Arc<str> {
-    "this node's disk is full to the last byte: write through another node; this clears by itself"
-        .into()
 }

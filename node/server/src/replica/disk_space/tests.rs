@@ -65,6 +65,17 @@ fn a_node_that_says_nothing_any_more_does_not_stop_the_others() {
 }
 
 #[test]
+fn a_new_leader_keeps_the_refusal_of_the_cluster_until_it_has_reports() {
+    let (status, start) = (leader_status(3), Monotonic::from_nanos(0));
+    for (last, kept) in [("full", Some("full".into())), (OWN_REFUSAL, None)] {
+        let disk_space = DiskSpace::default();
+        disk_space.decide(Some(last.into()));
+        let at = |now| disk_space.refusal_for_all(&status, &all(), now);
+        assert_eq!([start, start + INHERITED_TIME].map(at), [kept, None]);
+    }
+}
+
+#[test]
 fn a_refusal_is_reported_until_it_is_cleared() {
     let disk_space = DiskSpace::default();
     assert_eq!(disk_space.refusal(), None);
