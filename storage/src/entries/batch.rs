@@ -104,7 +104,7 @@ impl Operation {
 ///
 /// [`insert`](Self::insert) and [`remove`](Self::remove) copy their arguments. [`put`](Self::put)
 /// and [`delete`](Self::delete) take over a buffer of about their length that has no other owner.
-/// They copy any other, except a shared value of 16 MiB or more, which keeps its whole buffer alive.
+/// They copy any other, except a shared value of 1 MiB or more, which keeps its whole buffer alive.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
     /// The first operations, as long as they are short and copied, as the write-ahead log has them.

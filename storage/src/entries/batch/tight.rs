@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-/// A shared value of this length is kept as it is. Its buffer is unknown, but few fit a memtable.
-const SHARED_BYTES_MIN: usize = 16 << 20;
+/// A shared value of this length is kept as it is. Its buffer is unknown, but rarely much longer.
+const SHARED_BYTES_MIN: usize = 1 << 20;
 
 /// `bytes` in a buffer of at most twice their length. They are copied only if need be.
 pub(crate) fn tight(bytes: Bytes) -> Bytes {
