@@ -22,6 +22,9 @@ use crate::replica::proposer::outbox::GroupPart;
 const COUNT_MAX: usize = 512;
 const BYTES_MAX: usize = 64 << 10;
 
+/// The count while writes may be held. Any credit admits a whole group, so it must store little.
+const PACED_COUNT_MAX: usize = 32;
+
 /// The longest write for a group. Copying a longer one once more costs more than a lock.
 pub(crate) const GROUPED_BYTES_MAX: usize = 16 << 10;
 
@@ -36,6 +39,8 @@ pub(super) struct Group<M, R> {
     requests: Vec<Request<M, R>>,
     commands: BytesMut,
     write_count: usize,
+    /// Set by its first request.
+    count_max: usize,
     read_keys: BTreeSet<Footprint>,
     pub(super) deadline: Monotonic,
 }
@@ -66,6 +71,10 @@ impl<M: Copy, R> Lane<M, R> {
             joins || group.is_empty(),
             "a write enters a group that it may not join"
         );
+        if !joins {
+            let is_paced = self.replica.proposer.holds.is_active();
+            group.count_max = if is_paced { PACED_COUNT_MAX } else { COUNT_MAX };
+        }
         let start = group.commands.len();
         encode(&mut group.commands);
         credential.attach(&mut group.commands, start);
@@ -166,7 +175,7 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn may_join_group(&self, deadline: Monotonic) -> bool {
         self.open_group().is_some()
             && self.group.deadline == deadline
-            && self.group.len() < COUNT_MAX
+            && self.group.len() < self.group.count_max
             && self.group.commands.len() < BYTES_MAX
     }
 }
@@ -178,6 +187,7 @@ impl<M: Copy, R> Group<M, R> {
             requests: Vec::new(),
             commands: BytesMut::new(),
             write_count: 0,
+            count_max: COUNT_MAX,
             read_keys: BTreeSet::new(),
             deadline: Monotonic::from_nanos(0),
         }

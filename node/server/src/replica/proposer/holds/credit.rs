@@ -53,8 +53,8 @@ pub(crate) fn credit_of(replica: &Replica, answered: Option<LogIndex>) -> Option
     let evicted_count = lock(&proposer.holds.state).evictions.take(total, now);
     let key_count: u64 = estimate.databases.iter().map(|own| own.keys).sum();
     let evicted = evicted_count.saturating_mul(bytes / key_count.max(1));
-    let usual = share(space(EXCESS_DIVISOR)).saturating_sub(in_flight);
-    Some(usual.max(share(evicted.min(space(EVICTED_EXCESS_DIVISOR)))))
+    let free = space(EXCESS_DIVISOR).max(evicted.min(space(EVICTED_EXCESS_DIVISOR)));
+    Some(share(free).saturating_sub(in_flight))
 }
 
 /// The credit that writes take.
