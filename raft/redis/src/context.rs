@@ -82,6 +82,8 @@ pub struct Context<'a> {
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
     pub(crate) slots: Option<&'a SlotCheck>,
+    /// The handlers that have begun. Only the reply of the first may go to the output.
+    call_count: u8,
     /// Where the reply may be encoded, until a sink has taken it.
     output: Option<&'a mut BytesMut>,
 }
@@ -105,6 +107,7 @@ impl<'a> Context<'a> {
             database,
             version: RespVersion::V2,
             is_nested: false,
+            call_count: 0,
             is_full: environment.settings.is_full,
             is_reading: false,
             effects: Effects::default(),
@@ -252,6 +255,7 @@ impl<'a> Context<'a> {
         }
         let command = spec.command();
         self.held.start_command(command);
+        self.call_count = self.call_count.saturating_add(1);
         if let Some(slots) = self.slots {
             slots.enter(command, arguments);
         }

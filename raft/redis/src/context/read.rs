@@ -65,10 +65,10 @@ impl<'a> Context<'a> {
     }
 
     /// Starts a reply of `count` strings. They must be the whole reply of the running command, so
-    /// no other handler may call a function that uses this.
+    /// another handler may reach a function that uses this only through [`Context::call`].
     pub(crate) fn sink<T>(&mut self, shape: Shape, count: u64) -> Sink<'a, T> {
-        let is_nested = self.is_nested;
-        match self.output.take_if(|_| !is_nested) {
+        let is_outermost = self.call_count == 1;
+        match self.output.take_if(|_| is_outermost) {
             Some(output) => Sink::encoding(RespEncoder::new(output, self.version), shape, count),
             None => Sink::collecting(),
         }
