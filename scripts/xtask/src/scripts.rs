@@ -47,7 +47,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("differential KELP [OPTIONS]", "Random commands beside Valkey, across the limits of layouts and with kills"),
         script("engine-instructions", "The instructions of a write to the storage engine, under valgrind"),
         script("full-cache KELP [OPTIONS]", "A cache stays within 1.2 times `maxmemory` under the fastest writers"),
-        script("full-memory KELP", "A request at its limits beside full client shares stays below `memory`"),
+        script("full-memory KELP [OPTIONS]", "Heavy loads, and a request at its limits, stay below `memory`"),
         script("full-volumes ENGINE_FILLS", "The storage engine on full volumes of ext4, XFS and Btrfs"),
         script("fuzz [--seconds N] [TARGET...]", "The fuzz targets under libFuzzer"),
         script("grafana KELP|--redraw|--docs", "Draws the dashboards with Grafana's components"),
