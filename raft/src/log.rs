@@ -1,7 +1,9 @@
 //! A replica's log and vote, and what must be known before either changes.
 
+pub(crate) mod awaited_leader;
 pub(crate) mod backlog;
 pub(crate) mod conflict;
+mod marker;
 pub(crate) mod sole_voter;
 pub(crate) mod store;
 pub(crate) mod submitted_vote;

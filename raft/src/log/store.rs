@@ -29,6 +29,7 @@ use crate::base::payload;
 use crate::base::type_config::{
     LogId, RaftEntry, TypeConfig, Vote, leader_of, log_id_of, position_of, term_of,
 };
+use crate::log::awaited_leader::AwaitedLeader;
 use crate::log::conflict::{CommittedElsewhere, TermBoundaries};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::submitted_vote::SubmittedVote;
@@ -51,6 +52,7 @@ pub(crate) struct LogStore {
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
     pub(crate) submitted_vote: Arc<SubmittedVote>,
     pub(crate) sole_voter: Arc<SoleVoter>,
+    pub(crate) awaited_leader: Arc<AwaitedLeader>,
     pub(crate) term_boundaries: Arc<TermBoundaries>,
     pub(crate) sync: Arc<LogSync>,
     /// These two receive the appended entries.
@@ -62,9 +64,10 @@ impl LogStore {
     /// `directory` is that of the log's database.
     pub(crate) fn new(log: Log, seams: &Seams, directory: &Path) -> Self {
         let log = log.with_large_entries();
-        let sync = LogSync::new(log.clone(), seams.clone(), directory.to_owned());
+        let sync = LogSync::new(log.clone(), seams.clone(), directory);
         Self {
             sync: Arc::new(sync),
+            awaited_leader: Arc::new(AwaitedLeader::new(&log, seams, directory)),
             shard: FIRST_SHARD,
             log,
             executor: Arc::clone(&seams.executor),
@@ -227,9 +230,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.submitted_vote.note(vote);
         // A new vote may end this node's leadership, so reads need a round from now on.
         self.sole_voter.revoke();
+        let awaited = &self.awaited_leader;
+        let needs_marker = awaited.needs_marker(vote);
+        if needs_marker {
+            awaited.mark(true).await.map_err(io::Error::other)?;
+        }
         // openraft grants or uses the vote when this returns. A node that lost the vote in a power
         // loss could vote twice in one term.
-        vote_record::save(&self.log, self.shard, vote).await
+        vote_record::save(&self.log, self.shard, vote).await?;
+        if !needs_marker {
+            awaited.mark(false).await.map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

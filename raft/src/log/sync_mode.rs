@@ -8,16 +8,16 @@
 //!   with blank entries up to that bound (`recovery::unsynced`).
 
 use std::fmt;
-use std::io;
-use std::path::PathBuf;
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::NodeId;
-use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError, Vfs};
+use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError};
 use tokio::sync::oneshot;
 
+use super::marker::Marker;
 use crate::base::lock::Lock;
 use crate::base::type_config::{Membership, raft_node};
 
@@ -84,7 +84,7 @@ pub enum SyncModeError {
 pub(crate) struct LogSync {
     log: Log,
     seams: Seams,
-    directory: PathBuf,
+    marker: Marker,
     /// Locked during an append, so that a sync after a change covers all appends of the old mode.
     mode: Lock<SyncMode>,
     /// Has a further clone for each append with a large entry that is not yet durable.
@@ -93,11 +93,11 @@ pub(crate) struct LogSync {
 
 impl LogSync {
     /// Starts in the mode `Always`. `directory` is that of the log's database.
-    pub(crate) fn new(log: Log, seams: Seams, directory: PathBuf) -> Self {
+    pub(crate) fn new(log: Log, seams: Seams, directory: &Path) -> Self {
         Self {
+            marker: Marker::new("UNSYNCED", &log, &seams, directory),
             log,
             seams,
-            directory,
             mode: Lock::default(),
             large_appends: Arc::default(),
         }
@@ -142,12 +142,12 @@ impl LogSync {
     pub(crate) async fn set(&self, mode: SyncMode) -> Result<(), StorageError> {
         // The marker comes before the first unsynced entry, and goes after the last one is synced.
         if mode != SyncMode::Always {
-            self.mark(true).await?;
+            self.marker.set(true).await?;
         }
         *self.mode.lock() = mode;
         self.sync().await?;
         if mode == SyncMode::Always {
-            self.mark(false).await?;
+            self.marker.set(false).await?;
         }
         Ok(())
     }
@@ -163,38 +163,7 @@ impl LogSync {
 
     /// Whether the marker exists. At a start: the last process may have lost acknowledged entries.
     pub(crate) fn is_marked(&self) -> Result<bool, StorageError> {
-        self.seams
-            .vfs
-            .exists(&self.marker())
-            .map_err(|error| self.marker_error(&error))
-    }
-
-    async fn mark(&self, is_wanted: bool) -> Result<(), StorageError> {
-        let vfs: Arc<dyn Vfs> = Arc::clone(&self.seams.vfs);
-        let (marker, directory) = (self.marker(), self.directory.clone());
-        let stored = kelp_seams::blocking(&*self.seams.executor, move || {
-            match (vfs.exists(&marker)?, is_wanted) {
-                (false, true) => vfs.create(&marker)?.sync_all()?,
-                (true, false) => vfs.remove(&marker)?,
-                _ => {}
-            }
-            vfs.sync_dir(&directory)
-        });
-        let stored = stored.await.map_err(|_| StorageError::Closed)?;
-        stored.map_err(|error| self.marker_error(&error))
-    }
-
-    fn marker(&self) -> PathBuf {
-        self.directory
-            .join(format!("UNSYNCED.{}", self.log.number().get()))
-    }
-
-    fn marker_error(&self, error: &io::Error) -> StorageError {
-        io::Error::new(
-            error.kind(),
-            format!("{}: {error}", self.marker().display()),
-        )
-        .into()
+        self.marker.exists()
     }
 }
 

@@ -8,51 +8,41 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::NodeId;
-use kelp_storage::{EntryTerm, Log};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::base::error::StartError;
-use crate::base::lock::Lock;
 use crate::base::task;
-use crate::base::type_config::{Membership, Vote, raft_node};
-use crate::log::vote_record;
+use crate::base::type_config::{Membership, Vote, raft_node, term_of};
+use crate::log::awaited_leader::AwaitedLeader;
 use crate::snapshot::state_machine::OpenRaft;
 
 /// Well below an election timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Invariant: openraft's elections are off exactly while `awaited` is set.
+/// Invariant: openraft's elections are off exactly while a leader is awaited.
 /// Test: `it_does_not_elect_itself_before_it_has_an_entry_of_its_leader`.
 pub(crate) struct ElectionHold {
     node: NodeId,
     raft: OpenRaft,
-    log: Log,
-    /// The leader of which the log needs an entry, unless it has one of a later leader.
-    awaited: Lock<Option<EntryTerm>>,
+    awaited: Arc<AwaitedLeader>,
 }
 
 impl ElectionHold {
-    /// The stored vote, if the node may have stopped during a hold. openraft must then start with
-    /// its elections off.
-    pub(crate) fn doubtful_vote(log: &Log, node: NodeId) -> Option<Vote> {
-        let vote = vote_record::decode(log.vote()?).ok()?;
-        (vote.leader_id.node_id != raft_node(node) && lacks(log, term_of(&vote))).then_some(vote)
-    }
-
+    /// `held_for` is the result of [`AwaitedLeader::load`]. If it is set, openraft must have been
+    /// started with its elections off.
     pub(crate) async fn start(
         node: NodeId,
         raft: &OpenRaft,
-        log: &Log,
+        awaited: &Arc<AwaitedLeader>,
+        held_for: Option<Vote>,
     ) -> Result<Arc<Self>, StartError> {
-        let (raft, log, awaited) = (raft.clone(), log.clone(), Lock::default());
         let hold = Arc::new(Self {
             node,
-            raft,
-            log,
-            awaited,
+            raft: raft.clone(),
+            awaited: Arc::clone(awaited),
         });
-        if let Some(vote) = Self::doubtful_vote(&hold.log, node) {
+        if let Some(vote) = held_for {
             let members = hold
                 .raft
                 .with_raft_state(|state| state.membership_state.effective().membership().clone());
@@ -61,7 +51,7 @@ impl ElectionHold {
                 .map_err(|error| StartError::Raft(error.to_string()))?;
             hold.before(&vote, &members);
         }
-        let awaited = hold.awaited.lock();
+        let awaited = hold.awaited.term.lock();
         hold.raft.runtime_config().elect(awaited.is_none());
         drop(awaited);
         Ok(hold)
@@ -69,44 +59,34 @@ impl ElectionHold {
 
     /// Call it before openraft gets a membership from the leader with this vote.
     pub(crate) fn before(self: &Arc<Self>, vote: &Vote, members: &Membership) {
-        let term = term_of(vote);
-        if members.voter_ids().ne([raft_node(self.node)]) || !lacks(&self.log, term) {
+        let term = term_of(&vote.leader_id);
+        if members.voter_ids().ne([raft_node(self.node)]) || !self.awaited.lacks(term) {
             return;
         }
-        let mut awaited = self.awaited.lock();
+        let mut awaited = self.awaited.term.lock();
         self.raft.runtime_config().elect(false);
         if awaited.is_none() {
-            tracing::info!("this node once was the only voter, and waits for the newer log");
+            tracing::info!(
+                "this node once was the only voter, and waits for the newer log; \
+                 if all other members are lost, see kelp recover"
+            );
             task::spawn(Arc::clone(self).release());
         }
         *awaited = (*awaited).max(Some(term));
     }
 
     pub(crate) fn is_on(&self) -> bool {
-        self.awaited.lock().is_some()
+        self.awaited.term.lock().is_some()
     }
 
     async fn release(self: Arc<Self>) {
         let mut metrics = self.raft.server_metrics();
         // The channel closes when the core stops.
         while !matches!(timeout(POLL_INTERVAL, metrics.changed()).await, Ok(Err(_))) {
-            let mut awaited = self.awaited.lock();
-            if awaited.take_if(|term| !lacks(&self.log, *term)).is_some() {
+            let mut awaited = self.awaited.term.lock();
+            if awaited.take_if(|term| !self.awaited.lacks(*term)).is_some() {
                 return self.raft.runtime_config().elect(true);
             }
         }
-    }
-}
-
-fn lacks(log: &Log, term: EntryTerm) -> bool {
-    log.last()
-        .or(log.purged())
-        .is_none_or(|last| last.term < term)
-}
-
-fn term_of(vote: &Vote) -> EntryTerm {
-    EntryTerm {
-        term: vote.leader_id.term,
-        leader: vote.leader_id.node_id,
     }
 }

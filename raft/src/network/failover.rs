@@ -38,7 +38,7 @@ const TURNS_PER_HEARTBEAT: u32 = 4;
 /// Watches the leader on a follower.
 pub(crate) struct Failover {
     raft: OpenRaft,
-    pub(super) hold: Arc<ElectionHold>,
+    pub(crate) hold: Arc<ElectionHold>,
     links: Arc<Links>,
     contact: Arc<LeaderContact>,
     submitted_vote: Arc<SubmittedVote>,

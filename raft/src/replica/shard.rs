@@ -76,6 +76,7 @@ impl Raft {
             if self.inner.log.last().is_some()
                 || status.members.keys().max() > Some(&status.node)
                 || self.inner.log.vote() != vote
+                || self.inner.server.failover.hold.is_on()
                 || self.inner.raft.trigger().elect(true).await.is_err()
             {
                 return;

@@ -259,14 +259,14 @@ async fn open_raft(
 ) -> Result<(OpenRaft, Arc<ElectionHold>), StartError> {
     let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
     let node = raft_node(options.node);
-    Arc::make_mut(&mut config).enable_elect =
-        ElectionHold::doubtful_vote(&store.log, options.node).is_none();
+    let held_for = store.awaited_leader.load(options.node).await?;
+    Arc::make_mut(&mut config).enable_elect = held_for.is_none();
     let opened = OpenRaft::new(node, config, network, store.clone(), machine).await;
     let raft = opened.map_err(|error| StartError::Raft(error.to_string()))?;
     // Its metrics have no members and no log until its task has begun to answer.
     let answered = raft.is_initialized().await;
     answered.map_err(|error| StartError::Raft(error.to_string()))?;
-    let hold = ElectionHold::start(options.node, &raft, &store.log).await?;
+    let hold = ElectionHold::start(options.node, &raft, &store.awaited_leader, held_for).await?;
     Ok((raft, hold))
 }
 

@@ -23,6 +23,7 @@ use crate::base::codec::CodecError;
 use crate::base::error::chain;
 use crate::base::payload;
 use crate::base::type_config::{Membership, Vote, node_of, raft_node};
+use crate::log::awaited_leader::vote_ahead_of_log;
 use crate::log::store::READ_BYTES_MAX;
 use crate::log::vote_record;
 use crate::replica::decode_owner;
@@ -92,7 +93,8 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
     let last = last.ok_or(RecoverError::NoMember)?;
     let membership = newest_membership(&state, &log)?.ok_or(RecoverError::NoMember)?;
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
-    if voters.len() == 1 && voters.contains(&raft_node(node)) {
+    // In an election hold, an only voter waits for a leader, which may be lost.
+    if voters.iter().eq([&raft_node(node)]) && vote_ahead_of_log(&log, node).is_none() {
         return Err(RecoverError::Alone(node));
     }
     if !voters.contains(&raft_node(node)) && may_be_new_node(&state, &log, node)? {

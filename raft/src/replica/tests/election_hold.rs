@@ -1,4 +1,4 @@
-//! A rebuilt node that receives the membership in which it was the only voter.
+//! A rebuilt node that receives the membership in which it was the only voter, and a real only voter.
 
 use std::collections::BTreeMap;
 
@@ -8,51 +8,117 @@ use openraft::raft::AppendEntriesRequest;
 
 use super::*;
 use crate::base::type_config::{LogId, LogPayload, MemberNode, Membership, RaftEntry, TypeConfig};
+use crate::rpc::message::Candidacy;
 use crate::testing::{log_id, member, vote};
 
-/// Appends an entry as node 2, the leader of term 5.
-async fn append(cluster: &Cluster, prev_log_id: Option<LogId>, log_id: LogId, payload: LogPayload) {
+const GROUP: GroupId = GroupId::new(0);
+
+/// Appends an entry as node 2, the leader of `term`.
+async fn append(
+    cluster: &Cluster,
+    term: u64,
+    prev_log_id: Option<LogId>,
+    log_id: LogId,
+    payload: LogPayload,
+) {
     let request = AppendEntriesRequest::<TypeConfig> {
-        vote: vote(5, 2, true),
+        vote: vote(term, 2, true),
         prev_log_id,
         entries: vec![RaftEntry { log_id, payload }],
         leader_commit: None,
     };
-    let request = message::encode_request(RaftKind::Append, GroupId::new(0), &request);
-    let handler = cluster.raft(FIRST).handler();
-    handler
-        .handle(NodeId::new(2), PeerClass::Control, request)
-        .await
-        .unwrap();
+    send(
+        cluster,
+        message::encode_request(RaftKind::Append, GROUP, &request),
+    )
+    .await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn it_does_not_elect_itself_before_it_has_an_entry_of_its_leader() {
+/// Gets the vote for node 2 in the next term.
+async fn campaign(cluster: &Cluster) {
+    let term = cluster.status(FIRST).term.get() + 1;
+    let request = Candidacy {
+        vote: vote(term, 2, false),
+        last_log_id: Some(log_id(term - 1, 2, 100)),
+        is_transfer: true,
+    };
+    send(
+        cluster,
+        message::encode_request(RaftKind::Vote, GROUP, &request),
+    )
+    .await;
+    let stored = cluster.raft(FIRST).disk_end().vote.unwrap();
+    assert_eq!((stored.term, stored.leader), (term, 2));
+}
+
+async fn send(cluster: &Cluster, request: Bytes) {
+    let handler = cluster.raft(FIRST).handler();
+    let answer = handler.handle(NodeId::new(2), PeerClass::Control, request);
+    answer.await.unwrap();
+}
+
+/// Node 1 on an empty disk, with the first entry from the leader of term 5.
+async fn rebuilt() -> Cluster {
     let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
     cluster.crash(FIRST);
     cluster.replace_disk(FIRST, MemFs::new());
     cluster.restart(FIRST).await;
     let nodes = BTreeMap::from([(1, MemberNode::from(member(1)))]);
-    let alone = Membership::new(vec![[1].into()], nodes).unwrap();
-    append(
-        &cluster,
-        None,
-        log_id(0, 1, 0),
-        LogPayload::Membership(alone),
-    )
-    .await;
-    for _ in 0..2 {
+    let alone = LogPayload::Membership(Membership::new(vec![[1].into()], nodes).unwrap());
+    append(&cluster, 5, None, log_id(0, 1, 0), alone).await;
+    cluster
+}
+
+/// The node stays in `term` across restarts, and leads once it has an entry of that term.
+async fn assert_held_until_an_entry_of(cluster: &mut Cluster, term: u64) {
+    for _ in 0..3 {
         sleep(Duration::from_secs(5)).await;
-        assert_eq!(cluster.status(FIRST).term.get(), 5);
+        assert_eq!(cluster.status(FIRST).term.get(), term);
         cluster.power_cycle(FIRST).await;
     }
-    // This shows that the membership still holds.
-    append(
-        &cluster,
-        Some(log_id(0, 1, 0)),
-        log_id(5, 2, 1),
-        LogPayload::Blank,
-    )
-    .await;
+    let (first, second) = (log_id(0, 1, 0), log_id(term, 2, 1));
+    append(cluster, term, Some(first), second, LogPayload::Blank).await;
     assert_eq!(cluster.leader().await, FIRST);
+}
+
+async fn assert_leads_after_a_vote_and_a_restart(cluster: &mut Cluster) {
+    campaign(cluster).await;
+    cluster.power_cycle(FIRST).await;
+    assert_eq!(cluster.leader().await, FIRST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_does_not_elect_itself_before_it_has_an_entry_of_its_leader() {
+    assert_held_until_an_entry_of(&mut rebuilt().await, 5).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_hold_outlives_a_granted_vote_and_a_restart() {
+    let mut cluster = rebuilt().await;
+    for _ in 0..2 {
+        campaign(&cluster).await;
+        cluster.power_cycle(FIRST).await;
+    }
+    assert_held_until_an_entry_of(&mut cluster, 7).await;
+    assert_leads_after_a_vote_and_a_restart(&mut cluster).await;
+}
+
+/// The candidate may have a membership that a power cut has taken from the only voter.
+#[tokio::test(start_paused = true)]
+async fn the_only_voter_does_not_wait_for_a_candidate_that_never_wins() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(1)).await;
+    assert_leads_after_a_vote_and_a_restart(&mut cluster).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_accepts_an_only_voter_that_would_wait_for_a_leader() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(1)).await;
+    cluster.put("key", "value").await;
+    let database = cluster.node(FIRST).database.clone();
+    let refused = crate::survivor(&database, GROUP);
+    assert!(matches!(refused, Err(crate::RecoverError::Alone(FIRST))));
+    // The node takes the vote, and lacks the entry before this one.
+    let (missing, next) = (log_id(5, 2, 100), log_id(5, 2, 101));
+    append(&cluster, 5, Some(missing), next, LogPayload::Blank).await;
+    assert_eq!(crate::survivor(&database, GROUP).unwrap().node, FIRST);
 }
