@@ -61,7 +61,7 @@ async fn until_archived(kelp: &Kelp, revision: u64) {
     .await;
 }
 
-/// Waits until the leader has a generation, and neither takes nor prunes one. An interrupted
+/// Waits until the leader has a generation, and neither takes nor prunes one. A kill within a
 /// pruning leaves a marker, for which the next generation waits 50 s.
 pub(crate) async fn until_pruned(kelp: &Kelp, status_line: &str) {
     wait_until(async || {

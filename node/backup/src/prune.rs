@@ -11,11 +11,14 @@
 //! A pruning marker is a lease, so that a process that dies does not block backups. Both sides
 //! measure it on their own monotonic clocks.
 
+pub(crate) mod lease;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
+use self::lease::Lease;
 use crate::error::{RepositoryError, Result};
 use crate::generation::{GenerationName, table_in, table_name};
 use crate::inventory::{Damage, Faults, Scope};
@@ -77,8 +80,9 @@ impl Writer {
             self.remove_leftovers(&kept).await?;
             // Most lists are read before the lease begins.
             let mut used = UsedTables::default();
-            self.read_lists(&mut used).await?;
-            while !self.remove_unused_tables(&mut used).await? {}
+            if !self.unused_tables(&mut used).await?.is_empty() {
+                while !self.remove_unused_tables(&mut used).await? {}
+            }
             damage.map_or(Ok(old.len()), |damage| Err(damage.into()))
         })
     }
@@ -186,18 +190,13 @@ impl Writer {
     /// Returns false if the lease has ended before all were removed.
     async fn remove_unused_tables(&self, used: &mut UsedTables) -> Result<bool> {
         let repository = &self.repository;
-        let marker = format!("{PRUNING}/{:016x}", repository.rng.next_u64());
         let end = repository.clock.monotonic() + LEASE;
-        let mut is_removing = false;
+        let mut lease = Lease::new(repository);
         let removed = async {
-            repository.put(&marker, "\n").await?;
+            lease.begin().await?;
             for (count, name) in self.unused_tables(used).await?.iter().enumerate() {
                 match repository.clock.monotonic() {
-                    now if now < end => {
-                        is_removing = true;
-                        repository.remove(&format!("{TABLES}/{name}")).await?;
-                        is_removing = false;
-                    }
+                    now if now < end => lease.remove_table(name).await?,
                     _ if count > 0 => return Ok(false),
                     _ => {
                         let text = format!(
@@ -211,10 +210,7 @@ impl Writer {
             Ok(true)
         };
         let removed = removed.await;
-        // A removal without an answer may still happen, so backups must wait for the end of the lease.
-        if !(is_removing && matches!(removed, Err(RepositoryError::Unavailable(_)))) {
-            repository.remove(&marker).await?;
-        }
+        lease.end().await?;
         removed
     }
 

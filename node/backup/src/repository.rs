@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::error::{RepositoryError, Result};
 use crate::generation::{self, Generation, GenerationName, table_name};
 use crate::note::{self, Note};
+use crate::prune::lease::DroppedLeases;
 use crate::segment::{self, Segment, SegmentName};
 use crate::shard::{SHARDS, shard_folder, shard_path};
 use crate::store::directory::Directory;
@@ -62,6 +63,7 @@ pub struct AsyncRepository {
     shard: GroupId,
     /// Ends the names of its pending markers.
     pub(crate) id: u64,
+    pub(crate) dropped_leases: DroppedLeases,
 }
 
 impl AsyncRepository {
@@ -106,6 +108,7 @@ impl AsyncRepository {
             target,
             shard: FIRST_SHARD,
             id: seams.rng.next_u64(),
+            dropped_leases: DroppedLeases::default(),
         }
     }
 
@@ -294,7 +297,7 @@ impl AsyncRepository {
             .map_err(|fault| self.damaged(object, fault))
     }
 
-    fn path(&self, object: &str) -> String {
+    pub(crate) fn path(&self, object: &str) -> String {
         shard_folder(self.shard) + object
     }
 }

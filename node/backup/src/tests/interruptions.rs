@@ -3,33 +3,54 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 
 use super::{repository, state};
 use crate::blocking::now;
 use crate::error::Result;
 use crate::repository::{GENERATIONS, PENDING, PRUNING, TABLES};
-use crate::{Change, Object, Pending, Repository, RepositoryError, Store};
+use crate::{Change, Object, Pending, Repository, RepositoryError, Retention, Store};
 
 type Hook = Box<dyn Fn(usize) -> Result<()> + Send + Sync>;
 
 /// Calls the hook with the number of each call.
-struct Hooked(Arc<dyn Store>, Hook, AtomicUsize);
+struct Hooked {
+    store: Arc<dyn Store>,
+    hook: Hook,
+    count: AtomicUsize,
+    /// The number of a call whose answer has not come yet.
+    unanswered: Arc<AtomicUsize>,
+}
 
 impl Hooked {
     fn over(repository: &Repository, hook: Hook) -> (Repository, Arc<Self>) {
         let mut hooked = repository.clone();
-        let store = Arc::new(Self(hooked.inner.store, hook, AtomicUsize::new(0)));
+        let store = Arc::new(Self {
+            store: hooked.inner.store,
+            hook,
+            count: AtomicUsize::new(0),
+            unanswered: Arc::new(AtomicUsize::new(usize::MAX)),
+        });
         hooked.inner.store = store.clone();
         (hooked, store)
     }
 
     fn next<T: Send + 'static>(&self, call: impl FnOnce(&dyn Store) -> Pending<T>) -> Pending<T> {
-        match self.1(self.2.fetch_add(1, Ordering::Relaxed)) {
-            Ok(()) => call(&*self.0),
+        let number = self.count.fetch_add(1, Ordering::Relaxed);
+        let mut answer = match (self.hook)(number) {
+            Ok(()) => call(&*self.store),
             Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+        };
+        let unanswered = Arc::clone(&self.unanswered);
+        Box::pin(std::future::poll_fn(move |context| {
+            if unanswered.load(Ordering::Relaxed) == number {
+                return Poll::Pending;
+            }
+            answer.poll_unpin(context)
+        }))
     }
 }
 
@@ -101,7 +122,7 @@ fn pruning_at_any_step_of_a_backup_leaves_the_tables_that_it_reuses() {
         adding.add(&third, &mut tables.clone()).unwrap();
         assert_eq!(store.verify(&|_| {}).unwrap(), third, "step {step}");
         assert!(now(store.inner.list(PRUNING, "")).unwrap().is_empty());
-        if calls.2.load(Ordering::Relaxed) <= step {
+        if calls.count.load(Ordering::Relaxed) <= step {
             return;
         }
     }
@@ -163,9 +184,49 @@ fn a_removal_without_an_answer_leaves_the_marker_of_its_pruning() {
         drop(failing.prune(NonZeroUsize::MIN));
         let count = |folder| now(store.inner.list(folder, "")).unwrap().len();
         guarded_count += usize::from(count(PRUNING) == 1 && count(TABLES) > 2);
-        if calls.2.load(Ordering::Relaxed) <= step {
+        if calls.count.load(Ordering::Relaxed) <= step {
             break;
         }
     }
     assert_eq!(guarded_count, 2, "one step for each old table");
+}
+
+/// Drops a pruning while each of its calls waits, in turn. Returns how often a marker stayed until
+/// the answer.
+fn drop_at_each_step(keep: NonZeroUsize) -> usize {
+    let folder = tempfile::tempdir().unwrap();
+    let states = [1, 2].map(|at| state(folder.path(), at));
+    let mut guarded_count = 0;
+    for step in 0.. {
+        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
+        store.prepare().unwrap();
+        for (_, generation, tables) in &states {
+            store.add(generation, &mut tables.clone()).unwrap();
+        }
+        let (slow, calls) = Hooked::over(&store, Box::new(|_| Ok(())));
+        calls.unanswered.store(step, Ordering::Relaxed);
+        let retention = Retention { keep, every: None };
+        if let Some(pruned) = slow.writer().prune(retention).now_or_never() {
+            pruned.unwrap();
+            break;
+        }
+        let markers = || now(store.inner.list(PRUNING, "")).unwrap().len();
+        slow.inner.end_dropped_prunings().now_or_never();
+        guarded_count += markers();
+        calls.unanswered.store(usize::MAX, Ordering::Relaxed);
+        now(slow.inner.end_dropped_prunings());
+        assert_eq!(markers(), 0, "step {step}");
+    }
+    guarded_count
+}
+
+#[test]
+fn a_dropped_pruning_removes_its_marker_after_the_answer_to_its_last_request() {
+    let guarded_count = drop_at_each_step(NonZeroUsize::MIN);
+    assert_eq!(guarded_count, 3, "the marker, and each old table");
+}
+
+#[test]
+fn a_pruning_without_unused_tables_writes_no_marker() {
+    assert_eq!(drop_at_each_step(NonZeroUsize::MAX), 0);
 }

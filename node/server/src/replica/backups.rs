@@ -29,7 +29,7 @@ use kelp_backup::AsyncRepository;
 use kelp_raft::{ClusterId, NodeId, PeerBus, Revision};
 use kelp_seams::{Executor, Rng, WallMillis};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Replica;
 use super::disk_space::DiskSpace;
@@ -73,6 +73,8 @@ pub(crate) struct Backups {
     unshared: Mutex<Option<String>>,
     /// Whether this node has led since its start.
     has_led: AtomicBool,
+    /// Held by [`BackupTask::run`], which ends only some time after its task was aborted.
+    running: tokio::sync::Mutex<()>,
 }
 
 /// What the task of a node with a schedule uses.
@@ -174,6 +176,7 @@ impl BackupTask {
     /// Runs until the node stops. Without a schedule it ends at once.
     pub(crate) async fn run(self) {
         if let Some(schedule) = &self.backups.schedule {
+            let _running = self.backups.running.lock().await;
             let sharing = follower::check_sharing(&self, schedule);
             tokio::join!(
                 self.lead_or_follow(schedule),
@@ -183,7 +186,7 @@ impl BackupTask {
         }
     }
 
-    /// Archives what a stopping node has applied and the target lacks. `run` must have ended.
+    /// Archives what a stopping node has applied and the target lacks. Abort `run` first.
     pub(crate) async fn finish(&self, until: Instant) {
         let Some(schedule) = &self.backups.schedule else {
             return;
@@ -206,8 +209,13 @@ impl BackupTask {
                 .finish()
                 .await
         });
+        let pruning = timeout_at(until, async {
+            let _running = self.backups.running.lock().await;
+            end_pruning(schedule).await;
+        });
+        let (finished, _ended_or_late) = tokio::join!(finished, pruning);
         let late = |_| Err("stop_grace has ended".to_owned());
-        if let Err(cause) = finished.await.unwrap_or_else(late) {
+        if let Err(cause) = finished.unwrap_or_else(late) {
             let applied = self
                 .replica
                 .raft
@@ -245,6 +253,7 @@ impl BackupTask {
                     tracing::debug!(cause, "the progress of backups is not known");
                 }
             }
+            end_pruning(schedule).await;
             tokio::select! {
                 biased;
                 () = sleep(POLL_INTERVAL) => {}
@@ -268,6 +277,13 @@ impl BackupTask {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Removes the marker of a pruning that the end of a term has dropped. It does not wait for a slow
+/// target, because a marker that stays only delays the next generation.
+async fn end_pruning(schedule: &BackupSchedule) {
+    let ended = schedule.repository.end_dropped_prunings();
+    let _ended_or_late = timeout(POLL_INTERVAL, ended).await;
 }
 
 #[cfg(test)]

@@ -74,12 +74,10 @@ async fn the_first_generation_has_the_directory_of_a_leader_that_announces_late(
             sleep(Duration::from_millis(10)).await;
         }
     };
-    let early = tokio::time::timeout(2 * POLL_INTERVAL, backed_up()).await;
+    let early = timeout(2 * POLL_INTERVAL, backed_up()).await;
     assert!(early.is_err(), "the backup waits for the announcement");
     announce::run(replica, NODE, database.id()).await;
-    tokio::time::timeout(Duration::from_mins(1), backed_up())
-        .await
-        .unwrap();
+    timeout(Duration::from_mins(1), backed_up()).await.unwrap();
     let name = repository.generations().await.unwrap()[0];
     let history = repository.generation(name).await.unwrap().unwrap().history;
     assert_eq!(history.0, [(1, *database.id().as_bytes())].into());
