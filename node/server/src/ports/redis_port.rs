@@ -22,6 +22,7 @@ mod execute;
 mod held;
 mod key_count;
 mod listener;
+mod logged_reads;
 mod long_trial;
 mod mark;
 mod messages;
@@ -149,6 +150,7 @@ pub(crate) struct RedisContext {
     info_counts: info::InfoCounts,
     slow_commands: slow_commands::SlowCommands,
     writing_scripts: execute::WritingScripts,
+    logged_reads: logged_reads::LoggedReads,
     long_trials: tokio::sync::Semaphore,
     /// Whether the memory allows each worker thread its own compiled scripts.
     runs_scripts_on_tasks: bool,
@@ -190,6 +192,7 @@ impl RedisContext {
             info_counts: info::InfoCounts::default(),
             slow_commands: slow_commands::SlowCommands::default(),
             writing_scripts: execute::WritingScripts::default(),
+            logged_reads: logged_reads::LoggedReads::default(),
             long_trials: tokio::sync::Semaphore::new(
                 ReadThreads::of_executor(&*port.executor).long_count(),
             ),

@@ -24,6 +24,7 @@ use kelp_seams::mutant;
 
 use super::RedisContext;
 use super::answer::lane_failure;
+use super::logged_reads::{execute_long_read, is_long_read};
 use super::long_trial::{within_memory, without_dropped_results};
 use super::node::acl::rights_of;
 use super::outage::in_time;
@@ -84,6 +85,14 @@ impl Call {
         let (request, time_max) = self.encode(raft)?;
         let command = Operation::Redis { request }.command(self.database);
         Ok((command.numbered(self.number), time_max))
+    }
+
+    /// The hash of the first argument: the source or name of a script or function.
+    pub(super) fn script_hash(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        let first = self.request.commands.first();
+        first.and_then(|command| command.get(1)).hash(&mut hasher);
+        hasher.finish()
     }
 
     /// Runs it on an empty state.
@@ -202,9 +211,7 @@ impl RedisContext {
         } else {
             let time_max = self.outage.time_max(REPLY_TIME_MAX);
             let permit = tokio::time::timeout(time_max, self.long_trials.acquire()).await;
-            Some(permit.map_err(|_| {
-                Failure::overloaded("this node is busy with long scripts; not executed")
-            })?)
+            Some(permit.map_err(|_| busy_with_scripts())?)
         };
         let long_work_max = self.port.budget.plan().read_work_max();
         let metrics = Arc::clone(&self.metrics);
@@ -219,7 +226,7 @@ impl RedisContext {
                     .with_work_max(limit.work_max);
                 let (outcome, lookups) = Lookups::of(|| view.execute(call.database, &call.request));
                 let outcome = outcome?;
-                let is_final = !outcome.needs_log && !outcome.saw_overdue;
+                let is_final = !needs_proposal(&outcome);
                 if is_final && outcome.blocked.is_none() && !limit.is_exceeded_by(&outcome) {
                     metrics.activity.add_lookups(lookups);
                 }
@@ -243,14 +250,18 @@ impl RedisContext {
         call: &Arc<Call>,
         purpose: Purpose<'_>,
     ) -> Result<Executed> {
+        let seen = self.logged_reads.ended();
         let outcome = self.trial(call).await?;
         if outcome.has_changed_data {
             self.writing_scripts.add(call);
         }
-        if outcome.needs_log || outcome.saw_overdue {
-            self.propose_for(call, purpose).await
-        } else {
+        if !needs_proposal(&outcome) {
             Ok(call.answered(&outcome.reply))
+        } else if is_long_read(&outcome) {
+            drop(outcome);
+            Box::pin(execute_long_read(self, call, purpose, seen)).await
+        } else {
+            self.propose_for(call, purpose).await
         }
     }
 
@@ -271,7 +282,7 @@ impl WritingScripts {
     const COUNT_MAX: usize = 10_000;
 
     pub(super) fn contains(&self, call: &Call) -> bool {
-        lock(&self.0).contains(&Self::hash(call))
+        lock(&self.0).contains(&call.script_hash())
     }
 
     pub(super) fn add(&self, call: &Call) {
@@ -279,18 +290,17 @@ impl WritingScripts {
         if known.len() >= Self::COUNT_MAX {
             known.clear();
         }
-        known.insert(Self::hash(call));
+        known.insert(call.script_hash());
     }
+}
 
-    fn hash(call: &Call) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        call.request
-            .commands
-            .first()
-            .and_then(|command| command.get(1))
-            .hash(&mut hasher);
-        hasher.finish()
-    }
+/// Whether the reply of a trial is not valid, so that the request must go through the log.
+pub(super) fn needs_proposal(outcome: &Outcome) -> bool {
+    outcome.needs_log || outcome.saw_overdue
+}
+
+pub(super) fn busy_with_scripts() -> Failure {
+    Failure::overloaded("this node is busy with long scripts; not executed")
 }
 
 /// The largest encoded request at a feature version.

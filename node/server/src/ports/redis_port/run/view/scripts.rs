@@ -17,7 +17,7 @@ use kelp_raft::StateView;
 use super::cached_reads::Site;
 use super::{View, take_view};
 use crate::ports::failure::Result;
-use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::execute::{Call, needs_proposal};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::run::task::{propose_alone, try_on_view};
@@ -68,7 +68,7 @@ impl View {
                 .ok()
         });
         match outcome {
-            Some(outcome) if outcome.needs_log || outcome.saw_overdue => {
+            Some(outcome) if needs_proposal(&outcome) => {
                 if outcome.has_changed_data {
                     parts.context.writing_scripts.add(&call);
                 }
