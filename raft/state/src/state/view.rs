@@ -133,6 +133,12 @@ impl StateView {
         }
     }
 
+    /// Releases the view, and returns the time that a later one for [the request](Self::asked_at) needs.
+    #[doc(hidden)]
+    pub fn into_request_time(self) -> StampMillis {
+        self.asked_at
+    }
+
     /// Makes a read fail with [`StateError::Overdue`] if it meets a key that has not expired yet,
     /// although its deadline was long before [the request](Self::asked_at).
     #[inline]

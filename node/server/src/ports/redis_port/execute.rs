@@ -21,6 +21,7 @@ use kelp_redis::{
     Context, Environment, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, table,
 };
 use kelp_seams::mutant;
+use tokio::sync::SemaphorePermit;
 
 use super::RedisContext;
 use super::answer::lane_failure;
@@ -186,12 +187,18 @@ impl RedisContext {
     /// Runs a request on a view and drops its writes.
     pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
         let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
-        let rights = rights_of(self, call.credential)?;
         let is_pop = |command: &Vec<Bytes>| {
             table::resolve(command).is_ok_and(|spec| spec.has(table::Flag::Blocking))
         };
+        let (view, permit) = if call.request.commands.iter().all(is_pop) {
+            (view, None)
+        } else {
+            let (view, permit) = self.long_trial_permit(view).await?;
+            (view, Some(permit))
+        };
+        let rights = rights_of(self, call.credential)?;
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
-        let _permit = if call.request.commands.iter().all(is_pop) {
+        if permit.is_none() {
             let cached = CachedRequest {
                 database: call.database,
                 request: &call.request,
@@ -207,12 +214,7 @@ impl RedisContext {
             {
                 return Ok(without_dropped_results(outcome));
             }
-            None
-        } else {
-            let time_max = self.outage.time_max(REPLY_TIME_MAX);
-            let permit = tokio::time::timeout(time_max, self.long_trials.acquire()).await;
-            Some(permit.map_err(|_| busy_with_scripts())?)
-        };
+        }
         let long_work_max = self.port.budget.plan().read_work_max();
         let metrics = Arc::clone(&self.metrics);
         let slot_guard = Arc::clone(self.replica().raft.slot_guard());
@@ -238,6 +240,23 @@ impl RedisContext {
             },
         )
         .await
+    }
+
+    /// Waits for a permit without the view, which would pin its memtables, and then takes a later
+    /// one. Transcript: `logged_reads`.
+    async fn long_trial_permit(&self, view: StateView) -> Result<(StateView, SemaphorePermit<'_>)> {
+        if let Ok(permit) = self.long_trials.try_acquire() {
+            return Ok((view, permit));
+        }
+        let asked_at = view.into_request_time();
+        let time_max = self.outage.time_max(REPLY_TIME_MAX);
+        let Ok(Ok(permit)) = tokio::time::timeout(time_max, self.long_trials.acquire()).await
+        else {
+            return Err(busy_with_scripts());
+        };
+        let mut view = self.replica().raft.state().view().asked_at(asked_at);
+        view.refuse_overdue();
+        Ok((view, permit))
     }
 
     /// Answers from a view if the request writes nothing there, and otherwise through the log.

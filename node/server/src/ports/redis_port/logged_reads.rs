@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex};
 
 use kelp_redis::Outcome;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::RedisContext;
 use super::execute::{Call, Executed, busy_with_scripts, needs_proposal};
-use super::outage::in_time;
 use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::base::lock::lock;
@@ -85,8 +85,10 @@ pub(super) async fn execute_long_read(
     seen: EndedCount,
 ) -> Result<Executed> {
     let mut turn = context.logged_reads.take_turn(call.script_hash());
+    // An idle log is no stall here, because the holder may be waiting for its trial.
+    let time_max = context.outage.time_max(REPLY_TIME_MAX);
     if let Err(running) = &mut turn
-        && let None | Some(Ok(())) = in_time(context, running.changed()).await
+        && let Err(_) | Ok(Ok(())) = timeout(time_max, running.changed()).await
     {
         return Err(busy_with_scripts());
     }
