@@ -1,5 +1,6 @@
 //! The start of a new node whose state ends with `suspend`. Node 1 is the parent.
 
+use kelp_seams::SteppedExecutor;
 use kelp_state::internal::MembershipPayload;
 use kelp_state::shard::{FIRST_SHARD, Suspension};
 use kelp_state::testing::position;
@@ -8,8 +9,9 @@ use kelp_storage::{Log, LogEntry, LogNumber, LogPosition, WriteBatch};
 
 use super::start::empty_parts;
 use super::*;
+use crate::RaftParts;
 use crate::base::payload;
-use crate::base::type_config::LogPayload;
+use crate::base::type_config::{LogPayload, Vote};
 use crate::log::vote_record;
 use crate::testing::{member, planned_split, raft_options, stepping, vote};
 
@@ -51,6 +53,15 @@ fn suspended_state() -> WriteBatch {
 /// Starts and stops `node` twice. The parent's leader had sent it committed entries up to `last`.
 async fn converted(node: u16, last: LogPosition) -> (Log, MembershipRecord) {
     let (parts, executor) = empty_parts();
+    convert(&parts, &executor, node, last).await
+}
+
+async fn convert(
+    parts: &RaftParts,
+    executor: &SteppedExecutor,
+    node: u16,
+    last: LogPosition,
+) -> (Log, MembershipRecord) {
     let state = StateReader::open(&parts.database, FIRST_SHARD).unwrap();
     state.keyspace().write(suspended_state()).unwrap();
     let log = parts.database.log(LogNumber::new(0)).unwrap();
@@ -70,9 +81,9 @@ async fn converted(node: u16, last: LogPosition) -> (Log, MembershipRecord) {
 
     for _ in 0..2 {
         let start = Raft::start(raft_options(node, 7), parts.clone());
-        let raft = stepping(&executor, start).await.unwrap();
+        let raft = stepping(executor, start).await.unwrap();
         assert_eq!(raft.group(), CHILD);
-        stepping(&executor, raft.shutdown()).await;
+        stepping(executor, raft.shutdown()).await;
         assert_eq!(raft.stopped().await, StopReason::Shutdown);
     }
     (log, state.view().membership().unwrap().unwrap())
@@ -104,4 +115,33 @@ async fn new_nodes_with_different_logs_begin_with_the_same_members_and_log_id() 
         assert_eq!(payload.voters, [[2, 3, 4].map(NodeId::new).into()]);
         assert!(!payload.members.contains_key(&FIRST));
     }
+}
+
+/// Whether node 4 elects itself as the only voter of the new child, if it starts with `stored`.
+async fn elects_itself(stored: Vote) -> bool {
+    let (parts, executor) = empty_parts();
+    let (log, mut membership) = convert(&parts, &executor, 4, suspend()).await;
+    let alone = MembershipPayload {
+        voters: vec![[NodeId::new(4)].into()],
+        members: [(NodeId::new(4), member(4))].into(),
+    };
+    membership.payload = alone.encode();
+    let mut batch = WriteBatch::new();
+    batch.put(MetaKey::Membership.to_bytes(), membership.encode());
+    let state = StateReader::open(&parts.database, FIRST_SHARD).unwrap();
+    state.keyspace().write(batch).unwrap();
+    let saved = vote_record::save(&log, CHILD, &stored);
+    stepping(&executor, saved).await.unwrap();
+
+    let start = Raft::start(raft_options(4, 7), parts.clone());
+    let raft = stepping(&executor, start).await.unwrap();
+    stepping(&executor, sleep(Duration::from_secs(5))).await;
+    stepping(&executor, raft.shutdown()).await;
+    log.last().is_some()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_only_voter_of_a_new_child_campaigns_unless_it_waits_for_a_leader() {
+    assert!(elects_itself(vote(5, 4, false)).await);
+    assert!(!elects_itself(vote(5, 3, true)).await);
 }

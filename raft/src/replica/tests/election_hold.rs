@@ -1,9 +1,10 @@
 //! A rebuilt node that receives the membership in which it was the only voter, and a real only voter.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use kelp_state::GroupId;
-use kelp_storage::MemFs;
+use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, Vfs};
 use openraft::raft::AppendEntriesRequest;
 
 use super::*;
@@ -110,8 +111,32 @@ async fn the_only_voter_does_not_wait_for_a_candidate_that_never_wins() {
     assert_leads_after_a_vote_and_a_restart(&mut cluster).await;
 }
 
+/// A power cut can come between a vote and the removal of the marker.
 #[tokio::test(start_paused = true)]
-async fn recovery_accepts_an_only_voter_that_would_wait_for_a_leader() {
+async fn a_start_removes_a_marker_that_the_stored_vote_does_not_need() {
+    let mut cluster = rebuilt().await;
+    cluster.crash(FIRST);
+    let (disk, marker) = (cluster.disk(FIRST), Path::new("/data/ELECTION_HOLD.0"));
+    disk.create(marker).unwrap();
+    cluster.restart(FIRST).await;
+    assert!(!disk.exists(marker).unwrap());
+    assert_held_until_an_entry_of(&mut cluster, 5).await;
+}
+
+/// A recovery blocks, so its database needs real threads.
+fn recover(disk: MemFs) {
+    let seams = Seams {
+        vfs: Arc::new(disk),
+        ..Seams::system().unwrap()
+    };
+    let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams).unwrap();
+    let survivor = crate::survivor(&database, GROUP).unwrap();
+    crate::recover(&database, GROUP, &survivor).unwrap();
+    database.close();
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_ends_the_wait_of_an_only_voter_for_a_lost_leader() {
     let mut cluster = Cluster::settled(ClusterOptions::new(1)).await;
     cluster.put("key", "value").await;
     let database = cluster.node(FIRST).database.clone();
@@ -120,5 +145,14 @@ async fn recovery_accepts_an_only_voter_that_would_wait_for_a_leader() {
     // The node takes the vote, and lacks the entry before this one.
     let (missing, next) = (log_id(5, 2, 100), log_id(5, 2, 101));
     append(&cluster, 5, Some(missing), next, LogPayload::Blank).await;
-    assert_eq!(crate::survivor(&database, GROUP).unwrap().node, FIRST);
+    cluster.power_cycle(FIRST).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(cluster.status(FIRST).term.get(), 5);
+
+    cluster.crash(FIRST);
+    recover(cluster.disk(FIRST));
+    cluster.restart(FIRST).await;
+    assert_eq!(cluster.leader().await, FIRST);
+    cluster.put("next", "value").await;
+    assert_eq!(cluster.read(FIRST, "key").unwrap(), "value");
 }
