@@ -74,26 +74,32 @@ fn lost_shard(program: &Path) -> Result<Sampled> {
     recording.finish(12)
 }
 
-/// C source that delays every sync. `cc` is available because it is also the linker.
-const SLOW_SYNC: &str = "#include <unistd.h>\n#include <sys/syscall.h>\n\
-    int fdatasync(int file) { usleep(200000); return syscall(SYS_fdatasync, file); }\n";
+/// C source of a sync that takes a fixed time. It leaves out the disk, whose own stalls would raise
+/// the alert before the fault.
+const TIMED_SYNC: &str = "#include <unistd.h>\n\
+    int fdatasync(int file) { usleep(MILLIS * 1000); return 0; }\n";
+
+/// Compiles [`TIMED_SYNC`], and returns the library's path. `cc` exists because it is also the linker.
+fn timed_sync(folder: &Path, millis: u32) -> Result<String> {
+    let (source, library) = (folder.join("sync.c"), folder.join(format!("{millis}.so")));
+    std::fs::write(&source, TIMED_SYNC)?;
+    let mut compile = Command::new("cc");
+    compile.args(["-shared", "-fPIC", &format!("-DMILLIS={millis}"), "-o"]);
+    output(compile.args([&library, &source]))?;
+    Ok(library.to_str().context("a strange path")?.to_owned())
+}
 
 /// Needs real nodes: a simulated sync is delayed after the call, where no metric measures it.
 fn slow_syncs(program: &Path) -> Result<Sampled> {
-    let mut recording = Recording::start(program, &[])?;
+    let folder = tempfile::tempdir()?;
+    let fast = timed_sync(folder.path(), 1)?;
+    let slow = timed_sync(folder.path(), 200)?;
+    let mut recording = Recording::start(program, &[("LD_PRELOAD", &fast)])?;
     sample_writes(&mut recording, HEALTHY_SAMPLES)?;
     recording.mark_fault();
-    let (source, library) = (recording.path("slow.c"), recording.path("slow.so"));
-    std::fs::write(&source, SLOW_SYNC)?;
-    let mut compile = Command::new("cc");
-    output(
-        compile
-            .args(["-shared", "-fPIC", "-o"])
-            .args([&library, &source]),
-    )?;
     // A vote waits for two syncs.
     let variables = [
-        ("LD_PRELOAD", library.to_str().context("a strange path")?),
+        ("LD_PRELOAD", slow.as_str()),
         ("KELP_HEARTBEAT", "500ms"),
         ("KELP_ELECTION_MIN", "2s"),
         ("KELP_ELECTION_MAX", "3s"),
