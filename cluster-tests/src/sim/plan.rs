@@ -20,6 +20,10 @@ const NODES: [u16; 16] = [1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7];
 /// Tick lengths. At 1 ms the checks take much of the run time. This mix finds all planted bugs.
 const TICKS_MILLIS: [u64; 4] = [1, 2, 2, 4];
 
+/// The smallest tables for `uploads` on slow disks. In smaller ones each value gets a table, with a
+/// sync in each compaction. Writes then take longer than their deadline even without faults.
+const UPLOAD_TABLE_BYTES_MIN: u64 = 16 << 10;
+
 /// The share of runs in which users change. In the others, apply skips the check of rights.
 const USERS_PERMILLE: u64 = 500;
 
@@ -237,7 +241,10 @@ impl Plan {
         let rng = SimRng::new(seed);
         let pace = rng.fork("pace");
         let workloads = workloads(&rng.fork("workloads"));
-        let knobs = knobs(&rng.fork("knobs"));
+        let mut knobs = knobs(&rng.fork("knobs"));
+        if knobs.disk_speed == DiskSpeed::SLOW && workloads.iter().any(|name| name == "uploads") {
+            knobs.database.table_bytes = knobs.database.table_bytes.max(UPLOAD_TABLE_BYTES_MIN);
+        }
         let faults = faults(&rng.fork("faults"), &knobs);
         // Workloads share the clients: enough load under any conditions, but short runs.
         let clients = (6 + pace.index(4)).div_ceil(workloads.len());

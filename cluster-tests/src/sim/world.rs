@@ -238,7 +238,6 @@ impl World {
     }
 
     /// Goes on until enough operations are acknowledged, or a period passes with too few of them.
-    /// On a slow disk, long values in memtables smaller than one of them commit about two per second.
     fn reach_floor(&mut self) -> Result<(), Failure> {
         let is_reached = |world: &Self| {
             world.cluster.may_halt()
