@@ -386,8 +386,10 @@ impl SimDisk {
                 Operation::Sync => timeline.change(position, now, drive.draw(drive.speed.sync)),
             }
         } else if operation == Operation::Sync {
-            // A sync outside a batch is immediate, so everything in flight completes first.
+            // A sync outside a batch is immediate, so everything in flight completes first, also if
+            // this sync then fails.
             timeline.finish(position);
+            self.mount.memory.settle(position);
         }
     }
 }

@@ -75,6 +75,24 @@ fn a_lost_sync_takes_nothing_that_an_earlier_sync_in_flight_had() {
 }
 
 #[test]
+fn a_failed_sync_outside_a_batch_completes_the_syncs_in_flight() {
+    for kind in [DiskFaultKind::Sync, DiskFaultKind::LostSync] {
+        for seed in 0..20 {
+            let fixture = Fixture::new(seed);
+            let table = fixture.durable("table", b"old");
+            let vote = fixture.durable("vote", b"old");
+            let mut io = fixture.disk.begin();
+            write_new(&*table);
+            io.time();
+            fixture.fail_once(kind, "vote");
+            assert_eq!(errno(vote.sync_data()), Some(5));
+            let next = fixture.disk.killed().power_cut();
+            assert_eq!(content(&next, "table").unwrap(), b"new", "{kind:?} {seed}");
+        }
+    }
+}
+
+#[test]
 fn a_full_disk_and_its_free_space_agree() {
     let fixture = Fixture::new(1);
     let disk = &fixture.disk;
