@@ -167,6 +167,12 @@ impl Network {
         })
     }
 
+    /// The bytes that a node has read from its peers over streams with the smallest window. Such a
+    /// stream carries less than 1 MiB per second.
+    pub fn slow_link_bytes(&self, node: NodeId) -> usize {
+        self.with(|state| state.host(Host::Node(node)).slow_link_bytes)
+    }
+
     /// The event counts so far.
     pub fn counters(&self) -> NetCounters {
         self.with(|state| state.counters)

@@ -231,7 +231,11 @@ impl State {
             }
             flow.arrived.pop_front();
         }
-        flow.freed += before - buffer.remaining();
+        let read_bytes = before - buffer.remaining();
+        flow.freed += read_bytes;
+        if connection.window.max(self.window_min) == WINDOWS[2] && matches!(to, Host::Node(_)) {
+            self.hosts.entry(from).or_default().slow_link_bytes += read_bytes;
+        }
         // Send a window update only once half of the window has been read.
         if flow.freed >= connection.window / 2 && !flow.freed_announced {
             flow.freed_announced = true;

@@ -53,6 +53,8 @@ pub(super) struct HostState {
     pub(super) sockets: Ports<Socket>,
     /// Takes the messages of peers.
     pub(super) served: Option<Served>,
+    /// The bytes that it has read from nodes over streams with the smallest window.
+    pub(super) slow_link_bytes: usize,
 }
 
 impl State {

@@ -15,6 +15,16 @@ const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
 /// Enough deadlines for the snapshot in flight and a fresh one, at 30 s each on a slow disk.
 const COPY_PERIODS_MAX: usize = 4;
 
+/// The size of a full append.
+const APPEND_BYTES: usize = 2 << 20;
+
+/// What the nodes had received and applied at the start of a period.
+struct Start {
+    statuses: BTreeMap<NodeId, RaftStatus>,
+    slow_link_bytes: BTreeMap<NodeId, usize>,
+    snapshot_bytes: u64,
+}
+
 impl World {
     /// Like `pass_until`, for a condition that needs nodes to catch up. If the load is too much for
     /// one, they get the same time again with the clients paused.
@@ -28,7 +38,7 @@ impl World {
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<bool, Failure> {
         let installed = self.count(Fact::SnapshotInstalled);
-        let (before, received) = (self.cluster.statuses(), self.snapshot_bytes_received());
+        let start = self.start_period();
         if self.pass_until(deadline.saturating_sub(APPLY_LAG_MAX), &mut done)? {
             return Ok(true);
         }
@@ -36,9 +46,9 @@ impl World {
         if self.pass_until(APPLY_LAG_MAX, &mut done)? {
             return Ok(true);
         }
-        let is_copying = self.count(Fact::SnapshotInstalled) != installed
-            || self.snapshot_bytes_received() > received;
-        if !self.is_outrun(&before, committed) && !is_copying {
+        if self.count(Fact::SnapshotInstalled) == installed
+            && !self.is_catching_up(&start, committed)
+        {
             return Ok(false);
         }
         self.note("clients pause");
@@ -57,30 +67,48 @@ impl World {
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<bool, Failure> {
         for _ in 0..COPY_PERIODS_MAX {
-            let (before, received) = (self.cluster.statuses(), self.snapshot_bytes_received());
+            let start = self.start_period();
             let committed = self.committed().end();
             if self.pass_until(deadline, &mut done)? {
                 return Ok(true);
             }
-            if self.snapshot_bytes_received() <= received && !self.is_outrun(&before, committed) {
+            if !self.is_catching_up(&start, committed) {
                 break;
             }
         }
         Ok(false)
     }
 
-    /// Whether a node has applied entries since `before`, but not all below `committed`. A node
-    /// that has applied nothing is stuck, not slow.
-    fn is_outrun(&self, before: &BTreeMap<NodeId, RaftStatus>, committed: LogIndex) -> bool {
-        self.cluster.statuses().iter().any(|(node, status)| {
-            let advances = before
-                .get(node)
-                .is_none_or(|old| old.applied < status.applied);
-            advances
-                && status
-                    .applied
-                    .is_some_and(|applied| applied.next() < committed)
-        })
+    fn start_period(&self) -> Start {
+        let (statuses, network) = (self.cluster.statuses(), self.cluster.network());
+        let nodes = statuses.keys();
+        Start {
+            slow_link_bytes: nodes
+                .map(|id| (*id, network.slow_link_bytes(*id)))
+                .collect(),
+            snapshot_bytes: self.snapshot_bytes_received(),
+            statuses,
+        }
+    }
+
+    /// Whether a snapshot has advanced since `start`, or a node that lacks entries below `committed`.
+    fn is_catching_up(&self, start: &Start, committed: LogIndex) -> bool {
+        let is_behind =
+            |status: &RaftStatus| status.applied.is_some_and(|at| at.next() < committed);
+        let statuses = self.cluster.statuses();
+        let mut behind = statuses.iter().filter(|(_, status)| is_behind(status));
+        self.snapshot_bytes_received() > start.snapshot_bytes
+            || behind.any(|(node, status)| self.has_advanced(start, *node, status))
+    }
+
+    /// A node that has applied nothing is stuck, unless its slow link was busy. There the leader
+    /// sends an append again until it has doubled the deadline often enough.
+    fn has_advanced(&self, start: &Start, node: NodeId, status: &RaftStatus) -> bool {
+        let before = start.statuses.get(&node);
+        let received = self.cluster.network().slow_link_bytes(node);
+        let is_busy = |before: &usize| received - before >= APPEND_BYTES;
+        before.is_none_or(|before| before.applied < status.applied)
+            || start.slow_link_bytes.get(&node).is_some_and(is_busy)
     }
 
     fn snapshot_bytes_received(&self) -> u64 {
