@@ -167,8 +167,7 @@ impl Network {
         })
     }
 
-    /// The bytes that a node has read from its peers over streams with the smallest window. Such a
-    /// stream carries less than 1 MiB per second.
+    /// The bytes that a node has read from its peers over slow links: streams with the smallest window.
     pub fn slow_link_bytes(&self, node: NodeId) -> usize {
         self.with(|state| state.host(Host::Node(node)).slow_link_bytes)
     }

@@ -26,8 +26,12 @@ use super::schedule::Event;
 use super::state::State;
 use crate::sim::Host;
 
-/// Window sizes: the initial one of Linux, a typical one, and one that fills at once.
-pub(super) const WINDOWS: [usize; 3] = [256 * 1024, 64 * 1024, 4 * 1024];
+/// The window of a slow link. It fills at once, and can carry less than the 1 MiB per second that
+/// the deadlines of appends assume.
+const SLOW_WINDOW: usize = 4 * 1024;
+
+/// Window sizes: the initial one of Linux, a typical one, and that of a slow link.
+pub(super) const WINDOWS: [usize; 3] = [256 * 1024, 64 * 1024, SLOW_WINDOW];
 
 /// The first pause before a packet is sent again; it doubles.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -233,7 +237,7 @@ impl State {
         }
         let read_bytes = before - buffer.remaining();
         flow.freed += read_bytes;
-        if connection.window.max(self.window_min) == WINDOWS[2] && matches!(to, Host::Node(_)) {
+        if connection.window.max(self.window_min) == SLOW_WINDOW && matches!(to, Host::Node(_)) {
             self.hosts.entry(from).or_default().slow_link_bytes += read_bytes;
         }
         // Send a window update only once half of the window has been read.

@@ -19,7 +19,7 @@ const COPY_PERIODS_MAX: usize = 4;
 const APPEND_BYTES: usize = 2 << 20;
 
 /// What the nodes had received and applied at the start of a period.
-struct Start {
+struct PeriodStart {
     statuses: BTreeMap<NodeId, RaftStatus>,
     slow_link_bytes: BTreeMap<NodeId, usize>,
     snapshot_bytes: u64,
@@ -60,7 +60,7 @@ impl World {
 
     /// Like `pass_until`, and repeats the time while a snapshot or a backlog of the log keeps
     /// arriving. The receiver of a snapshot syncs each table, and a plan with tiny tables has
-    /// hundreds. A link with a window of 4 KiB carries less than 1 MB of log per second.
+    /// hundreds. A slow link needs seconds for each full append.
     fn pass_while_copying(
         &mut self,
         deadline: Duration,
@@ -79,10 +79,10 @@ impl World {
         Ok(false)
     }
 
-    fn start_period(&self) -> Start {
+    fn start_period(&self) -> PeriodStart {
         let (statuses, network) = (self.cluster.statuses(), self.cluster.network());
         let nodes = statuses.keys();
-        Start {
+        PeriodStart {
             slow_link_bytes: nodes
                 .map(|id| (*id, network.slow_link_bytes(*id)))
                 .collect(),
@@ -91,8 +91,9 @@ impl World {
         }
     }
 
-    /// Whether a snapshot has advanced since `start`, or a node that lacks entries below `committed`.
-    fn is_catching_up(&self, start: &Start, committed: LogIndex) -> bool {
+    /// Whether snapshot bytes have arrived since `start`, or a node that is behind `committed` has
+    /// advanced.
+    fn is_catching_up(&self, start: &PeriodStart, committed: LogIndex) -> bool {
         let is_behind =
             |status: &RaftStatus| status.applied.is_some_and(|at| at.next() < committed);
         let statuses = self.cluster.statuses();
@@ -103,7 +104,7 @@ impl World {
 
     /// A node that has applied nothing is stuck, unless its slow link was busy. There the leader
     /// sends an append again until it has doubled the deadline often enough.
-    fn has_advanced(&self, start: &Start, node: NodeId, status: &RaftStatus) -> bool {
+    fn has_advanced(&self, start: &PeriodStart, node: NodeId, status: &RaftStatus) -> bool {
         let before = start.statuses.get(&node);
         let received = self.cluster.network().slow_link_bytes(node);
         let is_busy = |before: &usize| received - before >= APPEND_BYTES;
