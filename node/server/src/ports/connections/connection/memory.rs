@@ -235,12 +235,14 @@ impl<D: ProtocolSession> Connection<D> {
         let Some(mut bytes) = self.backlog.next_piece_bytes() else {
             return true;
         };
-        let is_needed = self.wants_output();
-        if self.backlog.is_empty() {
-            if !self.port.budget.allows_idle_buffers() {
-                bytes = PIECE_BYTES_SCARCE;
-            }
-        } else if !self.input_share.reserve_for_backlog(bytes, is_needed) {
+        let (is_first, is_needed) = (self.backlog.is_empty(), self.wants_output());
+        if is_first && !self.port.budget.allows_idle_buffers() {
+            bytes = PIECE_BYTES_SCARCE;
+        }
+        // Appending even a small piece doubles a full input buffer. A large request would
+        // otherwise get that memory without a reservation, again after each pause.
+        let needs_reservation = !is_first || self.needed > INPUT_BYTES;
+        if needs_reservation && !self.input_share.reserve_for_backlog(bytes, is_needed) {
             return false;
         }
         self.backlog.add_piece(bytes);
