@@ -31,7 +31,12 @@ fn state(removed: usize) -> StateView {
         rng: Arc::new(SeededRng::new(1)),
         executor: Arc::new(ThreadExecutor::new(clock)),
     };
-    let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams).unwrap();
+    // The batch must not start a flush: `serve_cached` scans only a state without tables.
+    let options = DatabaseOptions {
+        memtable_bytes: 256 << 20,
+        ..DatabaseOptions::default()
+    };
+    let database = Database::open(Path::new("/data"), options, seams).unwrap();
     let keyspace = database.unlogged_keyspace("state.0").unwrap();
     let record = Record {
         revision: Revision::new(1),
