@@ -4,6 +4,7 @@ mod disasters;
 
 use std::fs;
 use std::io::Write as _;
+use std::net::TcpListener;
 
 use kelp_test_kit::{
     DevCluster, Kelp, Metrics, Process, free_ports, kelp_program, redis_line, wait_until,
@@ -17,14 +18,15 @@ fn address(port: u16) -> String {
 }
 
 /// Starts or resumes the cluster in `c`. Also returns the program with node 1 as its only endpoint.
-fn start(kelp: &Kelp, options: &str) -> (DevCluster, Kelp) {
+/// That comes first, so that its folder still has the logs when a failed test drops the cluster.
+fn start(kelp: &Kelp, options: &str) -> (Kelp, DevCluster) {
     let options: Vec<_> = options.split_whitespace().collect();
     let often = [("KELP_SCRUB_INTERVAL", "1s"), ("KELP_SCRUB_RATE", "1GiB")];
     let program = kelp_program().expect("it was built before");
     let cluster = DevCluster::launch(&program, &kelp.path("c"), &options, &often)
         .expect("the cluster starts");
     let first = cluster.node(1).expect("it is never removed");
-    (cluster, kelp.with_endpoints(&first.client))
+    (kelp.with_endpoints(&first.client), cluster)
 }
 
 /// Issues a new node's certificate as `kelp shard split` has printed, and returns its start command.
@@ -84,7 +86,7 @@ fn increment(node: &mut String, count: &mut u64) {
 async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     let kelp = program();
     let (redis, first, second) = (free_ports(4), free_ports(3) + 1, free_ports(3) + 1);
-    let (_cluster, kelp) = start(&kelp, &format!("--nodes 2 --resp-cluster-port {redis}"));
+    let (kelp, _cluster) = start(&kelp, &format!("--nodes 2 --resp-cluster-port {redis}"));
     let split = format!("shard split 0 {},{}", address(first), address(second));
     kelp.check(&split, 5, "kelp shard enable");
     kelp.succeeds("shard enable");
@@ -133,7 +135,7 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
 
 #[test]
 fn a_node_whose_disk_is_too_small_is_refused_before_it_gets_any_data() {
-    let (_cluster, kelp) = start(&program(), "--shards 2 --nodes 1");
+    let (kelp, _cluster) = start(&program(), "--shards 2 --nodes 1");
     for (shard, id) in [(0, 3), (1, 4)] {
         let peer = address(free_ports(3) + 1);
         let printed = kelp.succeeds(&format!("shard split {shard} {peer}"));
@@ -152,7 +154,7 @@ fn a_node_whose_disk_is_too_small_is_refused_before_it_gets_any_data() {
 
 #[tokio::test]
 async fn commands_through_shard_0_change_and_repair_another_shard() {
-    let (cluster, kelp) = start(&program(), "--shards 2 --nodes 2");
+    let (kelp, cluster) = start(&program(), "--shards 2 --nodes 2");
     kelp.check("shard list", 0, "8192-16383");
     let through = |cluster: &DevCluster, id| kelp.with_endpoints(&cluster.node(id).unwrap().client);
     through(&cluster, 3).succeeds("put foo kept");
@@ -194,11 +196,33 @@ async fn commands_through_shard_0_change_and_repair_another_shard() {
     .await;
     kelp.succeeds("rebuild --dir c/n3/data");
     cluster.stop().unwrap();
-    let (cluster, _) = start(&kelp, "");
+    let (_, cluster) = start(&kelp, "");
     wait_for_output(&kelp, "status --shard 1", 0, "can lose 1 more").await;
     through(&cluster, 3).check("get foo", 0, "kept");
 
     cluster.kill(&[3, 4, 6]).await.unwrap();
     kelp.check("status", 2, "shard 1 has no quorum");
     wait_for_output(&kelp, "status --shard 0", 0, "2 of 2 nodes up").await;
+}
+
+#[tokio::test]
+async fn an_added_node_gets_free_ports_for_cluster_mode_and_sentinel() {
+    let first = free_ports(4);
+    let ports = format!(
+        "--resp-cluster-port {first} --resp-sentinel-port {}",
+        first + 1
+    );
+    // Node 2 would get the Sentinel port of node 1 and this port, and node 3 this port.
+    let _other_program = TcpListener::bind(address(first + 2)).unwrap();
+    let (kelp, cluster) = start(&program(), &format!("--nodes 1 {ports}"));
+    for id in [2, 3] {
+        kelp.succeeds("dev node add --dir c");
+        wait_for_output(&kelp, "status", 0, &format!("{id} of {id} nodes up")).await;
+    }
+    cluster.stop().unwrap();
+    let (kelp, _cluster) = start(&kelp, &ports);
+    wait_for_output(&kelp, "status", 0, "3 of 3 nodes up").await;
+    for kept in [first, first + 1, first + 3] {
+        assert_eq!(redis_line(&address(kept), "PING").unwrap(), "+PONG");
+    }
 }

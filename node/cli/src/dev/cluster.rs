@@ -107,8 +107,7 @@ async fn run_in(
     loop {
         let count = cluster.nodes.len();
         attempts_left -= 1;
-        let supervisor = Supervisor::new(cluster, layout, options.restart, topology);
-        let supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
+        let supervisor = Supervisor::new(cluster, layout, options.restart, topology)?;
         if let Some(exit) = supervise(supervisor, options, signals, attempts_left > 0).await? {
             return Ok(exit);
         }
@@ -136,7 +135,7 @@ pub(crate) async fn start_new(
     let mut attempts_left = FREE_PORT_ATTEMPTS;
     loop {
         attempts_left -= 1;
-        let supervisor = Supervisor::new(
+        let mut supervisor = Supervisor::new(
             create(&layout, &options)?,
             &layout,
             false,
@@ -145,8 +144,7 @@ pub(crate) async fn start_new(
             } else {
                 Topology::default()
             },
-        );
-        let mut supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
+        )?;
         let failure = match supervisor.start_all(signals, READY_DEADLINE).await {
             Ok(Started::Ready { .. }) => return Ok(supervisor),
             Ok(Started::PortTaken(_)) if attempts_left > 0 => None,
@@ -432,7 +430,7 @@ pub(crate) fn arguments(
     node: &ClusterNode,
     cluster: &ClusterFile,
     topology: Topology,
-) -> Vec<String> {
+) -> Result<Vec<String>, Failure> {
     let mut arguments = Vec::new();
     let mut add = |flag: &str, value: String| {
         arguments.push(format!("--{flag}"));
@@ -447,11 +445,8 @@ pub(crate) fn arguments(
     if let Some(resp) = &node.resp {
         add("resp", resp.clone());
     }
-    if let Some(address) = topology.cluster_address(node) {
-        add("resp-cluster", address);
-    }
-    if let Some(address) = topology.sentinel_address(node) {
-        add("resp-sentinel", address);
+    for (flag, address) in topology.optional_listeners(layout, node, cluster)? {
+        add(flag, address);
     }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());
@@ -464,7 +459,7 @@ pub(crate) fn arguments(
         if !peers.is_empty() {
             add("join", peers.join(","));
         }
-        return arguments;
+        return Ok(arguments);
     }
     let is_listed = |node: &&ClusterNode| topology.shards.is_none_or(|all| all.is_founder(node));
     for member in cluster.nodes.iter().filter(is_listed) {
@@ -473,7 +468,7 @@ pub(crate) fn arguments(
         let text = format!("id={id},name={name},peer={peer},client={client},http={http}");
         add("member", text);
     }
-    arguments
+    Ok(arguments)
 }
 
 pub(crate) fn rng() -> Result<OsRng, Failure> {

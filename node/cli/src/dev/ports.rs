@@ -155,6 +155,19 @@ pub(super) fn cluster_mode(
     }
 }
 
+/// `planned` if it is a free port and not `reserved`, or else any such port.
+pub(super) fn planned_or_free(
+    planned: u32,
+    reserved: &BTreeSet<u32>,
+    rng: &dyn Rng,
+) -> Result<u16, PortError> {
+    let others = (0..FREE_TRIES_MAX).map(|_| any_port(rng));
+    let mut candidates = u16::try_from(planned).into_iter().chain(others);
+    candidates
+        .find(|&port| !reserved.contains(&port.into()) && !has_listener(port))
+        .ok_or(PortError::NoneFree)
+}
+
 /// Whether either option asks for free ports.
 pub(crate) fn are_any(base: Option<u16>, resp: Option<u16>) -> bool {
     base == Some(0) || resp == Some(0)
@@ -196,7 +209,7 @@ fn any_port(rng: &dyn Rng) -> u16 {
 pub(crate) fn check_free(ports: &[NodePorts]) -> Result<(), PortError> {
     for node in ports {
         for port in node.all() {
-            if system::would_hide_listener(port) || is_taken(port, TcpListener::bind) {
+            if has_listener(port) {
                 return Err(PortError::Taken(port));
             }
         }
@@ -205,6 +218,10 @@ pub(crate) fn check_free(ports: &[NodePorts]) -> Result<(), PortError> {
         }
     }
     Ok(())
+}
+
+fn has_listener(port: u16) -> bool {
+    system::would_hide_listener(port) || is_taken(port, TcpListener::bind)
 }
 
 fn is_taken<S>(port: u16, bind: fn(SocketAddrV4) -> io::Result<S>) -> bool {

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::child::NodeProcess;
-use super::cluster::{Topology, arguments};
+use super::cluster::{Topology, arguments, io_failure};
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::ControlInbox;
 use super::layout::Layout;
@@ -76,13 +76,15 @@ impl Supervisor {
         layout: &Layout,
         restart: bool,
         topology: Topology,
-    ) -> io::Result<Self> {
-        let supervise = |node| Supervised::new(node, arguments(layout, node, &cluster, topology));
+    ) -> Result<Self, Failure> {
+        let nodes = cluster.nodes.iter().map(|node| {
+            arguments(layout, node, &cluster, topology).map(|all| Supervised::new(node, all))
+        });
         Ok(Self {
-            nodes: cluster.nodes.iter().map(supervise).collect(),
+            nodes: nodes.collect::<Result<_, _>>()?,
             cluster,
             layout: layout.clone(),
-            inbox: ControlInbox::open(layout)?,
+            inbox: ControlInbox::open(layout).map_err(|error| io_failure(layout.root(), &error))?,
             topology,
             restart,
             overview: Arc::default(),

@@ -63,7 +63,7 @@ fn a_cluster_whose_directory_was_moved_lives_where_it_is_now() {
 #[test]
 fn children_are_configured_by_flags_alone() {
     let (_directory, layout, cluster) = created();
-    let arguments = arguments(&layout, &cluster.nodes[0], &cluster, Topology::default());
+    let arguments = arguments(&layout, &cluster.nodes[0], &cluster, Topology::default()).unwrap();
     let members = arguments.iter().filter(|word| *word == "--member");
     assert_eq!(members.count(), 3);
     assert_eq!(arguments[0], "--dir");

@@ -1,7 +1,9 @@
 //! Creates or resumes a cluster with the options `--shards`, `--resp-cluster-port` and
 //! `--resp-sentinel-port`.
 
-use kelp_command::{Failure, files};
+use std::collections::BTreeSet;
+
+use kelp_command::{Failure, files, terminal};
 
 use super::{
     DevOptions, NODES_DEFAULT, commit, create, io_failure, ports_of, prepare, resume, rng,
@@ -122,18 +124,65 @@ impl Topology {
 
     /// The address of a node's cluster-mode port, if it has one.
     pub(super) fn cluster_address(self, node: &ClusterNode) -> Option<String> {
-        Some(address_from(self.cluster_port?, node))
+        Some(address(port_from(self.cluster_port?, node)))
     }
 
-    /// The address of a node's Sentinel port, if it has one.
-    pub(super) fn sentinel_address(self, node: &ClusterNode) -> Option<String> {
-        Some(address_from(self.sentinel_port?, node))
+    /// The flags and addresses of a node's cluster-mode and Sentinel ports, where it has them.
+    ///
+    /// An added node gets a free port in place of a taken one, because the user chose the first
+    /// ports without it. Clients learn its port from the other nodes, so it need not be stored.
+    pub(super) fn optional_listeners(
+        self,
+        layout: &Layout,
+        node: &ClusterNode,
+        cluster: &ClusterFile,
+    ) -> Result<Vec<(&'static str, String)>, Failure> {
+        let is_added = files::exists(&layout.description(node.id));
+        let listener = |(flag, planned)| {
+            if !is_added {
+                return Ok((flag, address(planned)));
+            }
+            let reserved = self.ports_beside(cluster, node, flag);
+            let port = ports::planned_or_free(planned, &reserved, &rng()?)?;
+            if u32::from(port) != planned {
+                terminal::message(format!(
+                    "port {planned} is not free: node {} gets {port} for --{flag}",
+                    node.id
+                ));
+            }
+            Ok((flag, ports::address(port)))
+        };
+        self.planned_ports(node).map(listener).collect()
+    }
+
+    fn planned_ports(self, node: &ClusterNode) -> impl Iterator<Item = (&'static str, u32)> {
+        [
+            ("resp-cluster", self.cluster_port),
+            ("resp-sentinel", self.sentinel_port),
+        ]
+        .into_iter()
+        .filter_map(|(flag, first)| Some((flag, port_from(first?, node))))
+    }
+
+    /// All ports of the cluster, also of nodes that are down, but that of `node` for `flag`.
+    fn ports_beside(self, cluster: &ClusterFile, node: &ClusterNode, flag: &str) -> BTreeSet<u32> {
+        let stored = cluster.nodes.iter().filter_map(ports_of);
+        let planned = cluster.nodes.iter().flat_map(|other| {
+            self.planned_ports(other)
+                .filter(|&(other_flag, _)| (other.id, other_flag) != (node.id, flag))
+                .map(|(_, port)| port)
+        });
+        let stored = stored.flat_map(|ports| ports.all()).map(u32::from);
+        stored.chain(planned).collect()
     }
 }
 
-/// The address of a node, if node 1 has the port `first` and the others follow.
-fn address_from(first: u16, node: &ClusterNode) -> String {
-    // The node refuses a number that is too large for a port.
-    let port = u32::from(first) + u32::from(node.id) - 1;
+/// The port of a node, if node 1 has the port `first` and the others follow.
+fn port_from(first: u16, node: &ClusterNode) -> u32 {
+    u32::from(first) + u32::from(node.id) - 1
+}
+
+/// The node refuses a number that is too large for a port.
+fn address(port: u32) -> String {
     format!("127.0.0.1:{port}")
 }

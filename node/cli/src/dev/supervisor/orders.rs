@@ -127,8 +127,11 @@ impl Supervisor {
     /// Supervises a newly added member, and returns its index.
     fn adopt(&mut self, id: u16) -> Result<usize, String> {
         let node = growth::described(&self.layout, id)?;
-        self.cluster.nodes.push(node.clone());
-        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.topology);
+        let mut grown = self.cluster.clone();
+        grown.nodes.push(node.clone());
+        let arguments = cluster::arguments(&self.layout, &node, &grown, self.topology)
+            .map_err(|failure| failure.message)?;
+        self.cluster = grown;
         self.nodes.push(Supervised::new(&node, arguments));
         self.change_faults(|_| ())?;
         Ok(self.nodes.len() - 1)
