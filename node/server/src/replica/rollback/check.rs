@@ -19,6 +19,8 @@ pub(super) struct PositionReport {
 pub(super) struct StartCheck<'a> {
     pub(super) own: NodeId,
     pub(super) disk: FoundDisk,
+    /// The highest boot of this node that has sent a write, according to its own replicated state.
+    pub(super) wrote: Boot,
     /// The voter sets in its log. An election needs a majority of each.
     pub(super) voters: &'a [BTreeSet<NodeId>],
     /// All other nodes that it knows.
@@ -37,7 +39,7 @@ pub(super) enum Verdict {
     Proceed,
     /// The disk was rolled back.
     RolledBack {
-        /// The peer that reported it.
+        /// The peer that reported it, or this node if its own state shows it.
         by: NodeId,
         /// The position that the peer remembers.
         known: DiskPosition,
@@ -46,23 +48,24 @@ pub(super) enum Verdict {
 
 impl StartCheck<'_> {
     pub(super) fn verdict(&self) -> Verdict {
-        let missed = self
-            .heard
-            .iter()
-            .filter(|(_, heard)| self.disk.lacks(&heard.remembered));
+        // The counter alone can go back, to a value with which the node would ask no peer.
+        let wrote = DiskPosition {
+            boot: self.wrote,
+            last: None,
+        };
+        let reports = self.heard.iter().map(|(by, heard)| (*by, heard.remembered));
+        let missed = reports
+            .chain([(self.own, wrote)])
+            .filter(|(_, known)| self.disk.lacks(known));
         let latest = missed.reduce(|one, other| {
-            let later = one.1.remembered.later(other.1.remembered);
-            if later == one.1.remembered {
+            if one.1.later(other.1) == one.1 {
                 one
             } else {
                 other
             }
         });
-        if let Some((by, heard)) = latest {
-            return Verdict::RolledBack {
-                by: *by,
-                known: heard.remembered,
-            };
+        if let Some((by, known)) = latest {
+            return Verdict::RolledBack { by, known };
         }
         let is_new = self.disk.boot == Boot::default();
         let is_alone =

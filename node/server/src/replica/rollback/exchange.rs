@@ -214,6 +214,7 @@ impl Exchange {
         StartCheck {
             own: self.parts.node,
             disk: self.disk,
+            wrote: self.parts.raft.boot_of(self.parts.node),
             voters: &self.parts.raft.inspect_membership().voters,
             others: &self.others(),
             heard: &lock(&self.heard),

@@ -5,6 +5,7 @@ use super::*;
 /// The state of a node 3 that was started four times before.
 struct Case {
     boot: u64,
+    wrote: u64,
     voters: Vec<BTreeSet<NodeId>>,
     others: BTreeSet<NodeId>,
     heard: BTreeMap<NodeId, PositionReport>,
@@ -19,6 +20,7 @@ impl Case {
     fn of(voters: u16) -> Self {
         Self {
             boot: 4,
+            wrote: 0,
             voters: vec![nodes(1..=voters)],
             others: nodes((1..=voters).filter(|node| *node != 3)),
             heard: BTreeMap::new(),
@@ -51,6 +53,7 @@ impl Case {
                 boot: Boot::new(self.boot),
                 end: DiskEnd::default(),
             },
+            wrote: Boot::new(self.wrote),
             voters: &self.voters,
             others: &self.others,
             heard: &self.heard,
@@ -125,4 +128,25 @@ fn a_node_without_a_log_waits_for_its_configured_peers() {
     case.voters.clear();
     assert_eq!(case.verdict(), Verdict::Wait);
     assert_eq!(case.waits().verdict(), Verdict::Proceed);
+}
+
+#[test]
+fn a_boot_counter_behind_the_own_state_is_a_rollback() {
+    let rolled_back = |by, boot| Verdict::RolledBack {
+        by: NodeId::new(by),
+        known: DiskPosition {
+            boot: Boot::new(boot),
+            last: None,
+        },
+    };
+    let mut seems_new = Case::of(3);
+    (seems_new.boot, seems_new.wrote) = (0, 1);
+    assert_eq!(seems_new.verdict(), rolled_back(3, 1));
+    assert_eq!(seems_new.hears(1, 2).verdict(), rolled_back(1, 2));
+
+    let mut alone = Case::of(0);
+    (alone.voters, alone.wrote) = (vec![nodes([3])], 4);
+    assert_eq!(alone.verdict(), Verdict::Proceed);
+    alone.wrote = 5;
+    assert_eq!(alone.verdict(), rolled_back(3, 5));
 }
