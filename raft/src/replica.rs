@@ -33,7 +33,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kelp_seams::{Clock, Executor, mutant};
 use kelp_state::{
-    Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
+    Boot, Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
     StateError, StateReader, StateView,
 };
 use kelp_storage::Log;
@@ -98,6 +98,8 @@ struct Inner {
     /// Reads that came before their entry was applied.
     reads_waited: AtomicU64,
     known: KnownFeatures,
+    /// See [`Raft::wrote_in`].
+    wrote_in: Boot,
     /// Held while the membership or the sync mode is being changed by this node.
     changing_members: tokio::sync::Mutex<()>,
     log_ends: members::lag::RecentLogEnds,

@@ -162,6 +162,13 @@ impl SimDisk {
         self.next(snapshot.0.kill_clone())
     }
 
+    /// Gives one file the content that it has in `snapshot`. Returns whether that has changed it.
+    pub fn roll_back_file(&self, path: &Path, snapshot: &VolumeSnapshot) -> io::Result<bool> {
+        self.note(format_args!("{} goes back", path.display()));
+        let bytes = snapshot.0.durable_bytes(path)?;
+        self.mount.memory.overwrite_durable(path, 0, &bytes)
+    }
+
     /// Whether the process that it belonged to died.
     pub fn is_frozen(&self) -> bool {
         lock(&self.mount.view).frozen

@@ -26,9 +26,12 @@ mod upgrades;
 
 pub(super) use differences::write_unlogged;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::{Inspection, LogIndex, NodeId, Role};
+use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
+use kelp_storage::Seams;
 
 use super::plan::{Phases, Plan};
 use super::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
@@ -94,6 +97,8 @@ pub fn all() -> &'static [Scenario] {
         sole_voter::GROWS_AND_SHRINKS,
         old_disks::ROLLED_BACK,
         old_disks::LAST_ENTRY,
+        old_disks::OLD_COUNTER,
+        old_disks::NEVER_STARTED,
         upgrades::ROLLING,
         upgrades::CONVERSION,
         holds::HELD_WRITES,
@@ -263,6 +268,17 @@ fn reach_enough_load(world: &mut World, deadline: Duration) -> Result<(), Failur
     reach(world, deadline, "enough operations to check", |world| {
         world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
     })
+}
+
+/// The seams for a command that works on the disk of a stopped node.
+fn offline_seams(world: &World, node: NodeId) -> Seams {
+    let clock = Arc::new(ManualClock::new()) as Arc<dyn Clock>;
+    Seams {
+        vfs: Arc::new(world.cluster.disk(node).clone()),
+        executor: Arc::new(SteppedExecutor::new(Arc::clone(&clock))),
+        rng: Arc::new(SeededRng::new(1)),
+        clock,
+    }
 }
 
 /// Inspects the replica of a node, if it has one.

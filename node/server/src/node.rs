@@ -67,6 +67,9 @@ pub use network::{NodeNetwork, ReplicaWatcher};
 #[doc(hidden)]
 pub const GROUP: GroupId = GroupId::new(0);
 
+/// The file that completes the creation of a database.
+pub(crate) const IDENTITY_FILE: &str = "IDENTITY";
+
 /// The configuration of a node.
 pub struct NodeOptions {
     /// Identity within the cluster, as in the certificate.

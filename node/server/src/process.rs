@@ -51,7 +51,7 @@ mod shutdown;
 /// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 /// This file marks a directory that holds, or is about to hold, a node's data.
-pub const IDENTITY_FILE: &str = "IDENTITY";
+pub const IDENTITY_FILE: &str = crate::node::IDENTITY_FILE;
 
 /// Runs one node until it is signalled, its parent exits, or it fails.
 ///

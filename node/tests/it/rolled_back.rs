@@ -80,6 +80,26 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
 }
 
 #[test]
+fn the_only_node_keeps_its_data_and_stops_when_its_boot_counter_went_back() {
+    let mut cluster = TestCluster::start(1);
+    cluster.stop(0);
+    let directory = cluster.nodes[0].directory.clone();
+    let counter = fs::read(directory.join("HARDSTATE")).expect("the file can be read");
+    cluster.start_node(0);
+    cluster.put(0, "second start");
+    cluster.stop(0);
+    fs::write(directory.join("HARDSTATE"), counter).expect("the file can be written");
+
+    let refusal = cluster.start_refused(0);
+    assert_has(&refusal, "its own data has a write of start 2");
+    // The quarantine has corrected the counter.
+    fs::remove_file(directory.join("QUARANTINE")).expect("the node is quarantined");
+    cluster.start_node(0);
+    cluster.put(0, "third start");
+    assert!(cluster.has(0, "second start") && cluster.has(0, "third start"));
+}
+
+#[test]
 fn nodes_all_rolled_back_to_one_point_continue_from_there() {
     let mut cluster = TestCluster::start(3);
     cluster.put(0, "before");

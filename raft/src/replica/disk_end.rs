@@ -51,7 +51,13 @@ impl Raft {
         is_kept.then(|| position_of(matched))
     }
 
-    /// The latest boot of `node` with a write applied here: a lower bound on its boot counter.
+    /// The latest boot of this node with a write in its state or log at startup, committed or not.
+    pub fn wrote_in(&self) -> Boot {
+        self.inner.wrote_in
+    }
+
+    /// A lower bound on the boot counter of `node`: its latest boot with a write applied here, or 0
+    /// if that cannot be read.
     pub fn boot_of(&self, node: NodeId) -> Boot {
         let progress = self.state().view().progress_of(node).ok().flatten();
         progress.map_or(Boot::default(), |progress| progress.boot)

@@ -10,13 +10,15 @@ mod unsynced;
 use std::io;
 use std::sync::Arc;
 
-use kelp_state::{Changes, LogIndex, StateError, StateReader, UnknownFeatures};
+use kelp_state::{
+    Boot, Changes, Entry, LogIndex, NodeId, StateError, StateReader, UnknownFeatures,
+};
 use kelp_storage::{Log, StorageError};
 
 use super::shard::convert::convert;
 use crate::applier::{Applier, ApplierParts, ApplyMode, Chunk, Unflushed};
 use crate::base::error::StartError;
-use crate::base::type_config::position_of;
+use crate::base::type_config::{LogPayload, RaftEntry, position_of};
 use crate::log::store::{LogStore, READ_BYTES_MAX};
 use crate::log::sync_mode::SyncMode;
 use crate::replica::options::{RaftOptions, RaftParts};
@@ -136,17 +138,8 @@ async fn replay(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
     }
     tracing::info!(first = next, end, "re-applying committed entries");
     while next < end && !is_halted(applier) {
-        let entries = store
-            .read(next..end, READ_BYTES_MAX)
-            .await
-            .map_err(|error| StartError::Corrupt(error.to_string()))?;
-        if entries.first().map(|entry| entry.log_id.index) != Some(next) {
-            return Err(StartError::Corrupt(format!(
-                "entry {next} is missing from the log"
-            )));
-        }
         let mut chunk = Chunk::default();
-        for entry in entries {
+        for entry in read_some(store, next, end).await? {
             next = entry.log_id.index + 1;
             chunk.push(entry, 0, None);
         }
@@ -154,6 +147,45 @@ async fn replay(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
         result.map_err(apply_error)?;
     }
     Ok(())
+}
+
+/// The latest boot of `node` with a write in the state, or in the log behind it.
+pub(super) async fn latest_boot(
+    store: &LogStore,
+    state: &StateReader,
+    node: NodeId,
+) -> Result<Boot, StartError> {
+    let progress = state.view().progress_of(node).map_err(state_error)?;
+    let mut latest = progress.map_or(Boot::default(), |progress| progress.boot);
+    let applied = state.view().applied().map_err(state_error)?;
+    let mut next = applied.map_or(0, |applied| applied.get() + 1);
+    let end = store.log.last().map_or(0, |last| last.index.get() + 1);
+    while next < end {
+        for RaftEntry { log_id, payload } in read_some(store, next, end).await? {
+            next = log_id.index + 1;
+            let LogPayload::Normal(bytes) = payload else {
+                continue;
+            };
+            let entry = Entry::decode(&bytes.0)
+                .map_err(|error| StartError::Corrupt(format!("entry {}: {error}", log_id.index)))?;
+            let ids = entry.sub_batches.iter().map(|sub_batch| sub_batch.id);
+            let boots = ids.filter(|id| id.node == node).map(|id| id.boot);
+            latest = boots.fold(latest, Boot::max);
+        }
+    }
+    Ok(latest)
+}
+
+/// Reads the entry `next`, and a bounded number of bytes of those that follow before `end`.
+async fn read_some(store: &LogStore, next: u64, end: u64) -> Result<Vec<RaftEntry>, StartError> {
+    let entries = store.read(next..end, READ_BYTES_MAX).await;
+    let entries = entries.map_err(|error| StartError::Corrupt(error.to_string()))?;
+    if entries.first().map(|entry| entry.log_id.index) != Some(next) {
+        return Err(StartError::Corrupt(format!(
+            "entry {next} is missing from the log"
+        )));
+    }
+    Ok(entries)
 }
 
 pub(super) fn apply_error(error: io::Error) -> StartError {

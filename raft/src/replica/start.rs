@@ -89,6 +89,7 @@ impl Raft {
         // Before openraft starts, which takes its applied position from the state.
         let opened = recovery::open_state(&options, &parts, &store, &unflushed, changes.clone());
         let (applier, state, start) = opened.await?;
+        let wrote_in = recovery::latest_boot(&store, &state, options.node).await?;
         enter_shard(&mut options, &mut store)?;
         store.read_ahead = Some(applier.read_ahead.clone());
         store.speculator = Some(applier.speculator.clone());
@@ -116,12 +117,8 @@ impl Raft {
             progress.clone(),
             state.clone(),
         ));
-        let reads = Arc::new(ReadIndex::new(
-            raft.clone(),
-            Arc::clone(&links),
-            Arc::clone(&time),
-            &store,
-        ));
+        let reads = ReadIndex::new(raft.clone(), Arc::clone(&links), Arc::clone(&time), &store);
+        let reads = Arc::new(reads);
         let contact = Arc::new(LeaderContact::default());
         let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
         let server = Arc::new(Server {
@@ -174,6 +171,7 @@ impl Raft {
             ending,
             time,
             known: options.features,
+            wrote_in,
             reads_waited: AtomicU64::new(0),
             changing_members: tokio::sync::Mutex::new(()),
             log_ends: super::members::lag::RecentLogEnds::default(),

@@ -1,14 +1,12 @@
 //! Silent divergence of a replica.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::{Member, MemberChange, NodeId, Record, Revision, StateKey};
-use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
-use kelp_storage::{Keyspace, Renewal, Seams, WriteBatch};
+use kelp_storage::{Keyspace, Renewal, WriteBatch};
 
-use super::{Scenario, demand, demand_detection, leader, staged};
+use super::{Scenario, demand, demand_detection, leader, offline_seams, staged};
 use crate::sim::net::Death;
 use crate::sim::setup::DIRECTORY;
 use crate::sim::world::World;
@@ -125,15 +123,7 @@ fn take_back(world: &mut World, node: NodeId, renewal: &MemberChange) -> Result<
 
 /// Resets the directory of a stopped node, as `kelp rebuild` does.
 fn renew(world: &World, node: NodeId) -> Result<(), Failure> {
-    let node = world.cluster.node(node);
-    let clock = Arc::new(ManualClock::new()) as Arc<dyn Clock>;
-    let seams = Seams {
-        vfs: Arc::new(node.disk().clone()),
-        executor: Arc::new(SteppedExecutor::new(Arc::clone(&clock))),
-        rng: Arc::new(SeededRng::new(1)),
-        clock,
-    };
-    let renewal = Renewal::prepare(Path::new(DIRECTORY), seams);
+    let renewal = Renewal::prepare(Path::new(DIRECTORY), offline_seams(world, node));
     let renewed = renewal.and_then(Renewal::finish);
     renewed.map_err(|error| Failure::Demand(format!("the directory cannot be reset: {error}")))
 }

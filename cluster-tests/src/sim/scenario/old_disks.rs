@@ -1,12 +1,15 @@
 //! Detection of disks that have lost their newest data.
 
+use std::path::Path;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::{Boot, NodeId};
+use kelp_storage::{DatabaseOptions, Renewal};
 
-use super::{Scenario, demand_detection, reach, reach_enough_load, staged};
+use super::{Scenario, demand_detection, offline_seams, reach, reach_enough_load, staged};
 use crate::sim::disk::VolumeSnapshot;
 use crate::sim::net::Death;
+use crate::sim::setup::DIRECTORY;
 use crate::sim::world::World;
 use crate::sim::{Damage, DamageMode, DamageTarget, Failure, NetProfile, SimRng};
 
@@ -37,6 +40,27 @@ pub(super) const LAST_ENTRY: Scenario = Scenario {
         }
     },
     script: last_entry,
+};
+
+/// HARDSTATE of the only node loses its last start. With odd seeds, the power fails right after the
+/// first write of that start, so that only the end of the log shows it.
+pub(super) const OLD_COUNTER: Scenario = Scenario {
+    name: "old-boot-counter",
+    about: "a node that uses a boot number again takes new writes for repetitions",
+    prepare: |plan| {
+        plan.knobs.nodes = 1;
+        plan.profile = NetProfile::CALM;
+        plan.budget = DamageMode::HaltNotLie;
+    },
+    script: old_counter,
+};
+
+/// A volume is put back to its state after a first start that failed early, as on a taken port.
+pub(super) const NEVER_STARTED: Scenario = Scenario {
+    name: "back-to-no-start",
+    about: "a volume that went back to before its first start must not pass for a new one",
+    prepare: ROLLED_BACK.prepare,
+    script: never_started,
 };
 
 /// Time for the reply to an append. The commit record, which would witness the entry, comes later.
@@ -108,6 +132,48 @@ fn take_snapshot(world: &mut World, node: NodeId, rng: &SimRng) -> Result<Volume
         world.cluster.node(node).boot().is_some()
     })?;
     Ok(snapshot)
+}
+
+fn old_counter(world: &mut World) -> Result<(), Failure> {
+    reach_enough_load(world, LOAD_MAX)?;
+    let node = super::leader(world)?;
+    world.cluster.kill(node, Death::Process);
+    let snapshot = world.cluster.disk(node).snapshot();
+    world.cluster.start(node);
+    reach(world, OUTAGE_MAX, "a write of the next start", |world| {
+        let node = world.cluster.node(node);
+        let wrote = node.replica().map(|raft| raft.boot_of(node.id()).get());
+        wrote.is_some() && wrote == node.boot()
+    })?;
+    if world.plan.seed.is_multiple_of(2) {
+        world.pass(REPORT_TIME)?;
+    }
+    world.cluster.kill(node, Death::Power);
+    let file = Path::new(DIRECTORY).join("HARDSTATE");
+    let changed = world.cluster.disk(node).roll_back_file(&file, &snapshot);
+    staged(matches!(changed, Ok(true)), "an earlier HARDSTATE")?;
+    world.cluster.lose(node);
+    world.cluster.start(node);
+    demand_detection(world, node, NOTICED_MAX)
+}
+
+fn never_started(world: &mut World) -> Result<(), Failure> {
+    reach_enough_load(world, LOAD_MAX)?;
+    let nodes = world.cluster.ids();
+    let node = *SimRng::new(world.plan.seed).fork("rollback").pick(&nodes);
+    let id = world.cluster.node(node).observe(|at| at.database.id());
+    let id = id.ok_or_else(|| super::not_staged("a node that serves", Duration::ZERO))?;
+    // A running leader would notice the missing entries.
+    world.cluster.kill_all(&nodes, Death::Process);
+    world.cluster.wipe(node);
+    let (options, seams) = (DatabaseOptions::default(), offline_seams(world, node));
+    let made = Renewal::recreate(Path::new(DIRECTORY), options, seams, id, Boot::default());
+    let made = made.map_err(|error| Failure::Demand(format!("no empty database: {error}")))?;
+    made.close();
+    drop(made);
+    world.cluster.start_all();
+    demand_detection(world, node, NOTICED_MAX)?;
+    world.demand_progress(&world.cluster.others(node), OUTAGE_MAX)
 }
 
 fn last_entry(world: &mut World) -> Result<(), Failure> {

@@ -25,8 +25,8 @@ use super::startup::{
 };
 use super::vital::VitalTasks;
 use super::{
-    GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
-    write_failure,
+    GROUP, IDENTITY_FILE, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port,
+    StartError, addresses, write_failure,
 };
 use crate::base::task;
 use crate::observe::{MemoryMetrics, log_leaders};
@@ -100,7 +100,7 @@ impl Core {
         let peer_tls = PeerTls::new(&options.material, options.cluster, options.node)?;
         // Before the database, which may need the reserved space to open.
         let reserve = disk::reserve(options, seams);
-        let database = open_database(options, seams, &reserve, memory.plan.tables)?;
+        let (database, is_new) = open_database(options, seams, &reserve, memory.plan.tables)?;
         // Persisted after the rollback check. Nothing numbered with it is sent before that.
         let boot = database.boot().next();
         // Bound before the replica starts, so that a taken address fails the start early. Clients
@@ -132,7 +132,7 @@ impl Core {
             vitals: &vitals,
         };
         // Before the peer server: it records the disk as it was found, which a Raft message changes.
-        let disks = replica::exchange(&started, &gate)?;
+        let disks = replica::exchange(&started, &gate, is_new)?;
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
         let packer = start_packer(&started, &proposer);
         let clock = Arc::clone(&seams.clock);
@@ -238,8 +238,7 @@ impl Core {
     /// Starts the write path and announces this node's directory id to the cluster.
     pub(super) fn start_writes(&self, node: NodeId, seams: &Seams) -> Vec<JoinHandle<()>> {
         let replica = || Arc::clone(&self.replica);
-        // Gated, because a write would expose a boot number that is not durable yet.
-        let bus = GatedBus::new(Arc::new(self.links.clone()), Arc::clone(&self.gate));
+        let (bus, gate) = (Arc::new(self.links.clone()), Arc::clone(&self.gate));
         let executor = Arc::clone(&seams.executor);
         let eviction = eviction::run(
             replica(),
@@ -263,7 +262,7 @@ impl Core {
             self.vitals
                 .spawn("clock notes", clock_notes::run(replica())),
             self.vitals
-                .spawn("sender", sender::run(replica(), Arc::new(bus))),
+                .spawn("sender", sender::run(replica(), bus, gate)),
             self.vitals
                 .spawn("sweeper", sweep::run(replica(), executor)),
             self.vitals
@@ -393,12 +392,13 @@ impl Core {
     }
 }
 
+/// Also returns whether it has created the database.
 fn open_database(
     options: &NodeOptions,
     seams: &Seams,
     reserve: &Reserve,
     table_memory_bytes: usize,
-) -> Result<Database, StartError> {
+) -> Result<(Database, bool), StartError> {
     // A vote needs disk space, and without a leader no data can be deleted.
     if reserve
         .free_space()
@@ -407,13 +407,15 @@ fn open_database(
     {
         tracing::warn!(%error, "cannot release the disk reserve");
     }
-    let database = readable_by_all(&options.database);
-    Ok(Database::open_with_table_memory(
+    // In doubt, the node is not new. Opening reports the error.
+    let identity = seams.vfs.exists(&options.directory.join(IDENTITY_FILE));
+    let database = Database::open_with_table_memory(
         &options.directory,
-        database,
+        readable_by_all(&options.database),
         seams.clone(),
         table_memory_bytes,
-    )?)
+    )?;
+    Ok((database, matches!(identity, Ok(false))))
 }
 
 fn serve_peers(

@@ -5,7 +5,7 @@ use std::task::Poll;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::SteppedExecutor;
-use kelp_state::testing::{SteppedDatabase, position};
+use kelp_state::testing::{self, SteppedDatabase, position};
 use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
 use kelp_storage::{
     EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber, MemFs, WriteBatch,
@@ -115,6 +115,34 @@ async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
     assert_eq!((log.purged(), log.last()), (Some(installed), None));
     stepping(&executor, raft.shutdown()).await;
     assert_eq!(raft.stopped().await, StopReason::Shutdown);
+}
+
+#[tokio::test]
+async fn own_writes_count_for_the_boot_whether_they_are_committed_or_not() {
+    // The writers, as node and boot, of a committed entry and of the one after it.
+    for (committed, last, expected) in [
+        ((1, 2), (1, 3), 3),
+        ((1, 2), (2, 9), 2),
+        ((2, 9), (1, 1), 1),
+        ((2, 8), (2, 9), 0),
+    ] {
+        let (parts, executor) = empty_parts();
+        let log = parts.database.log(LogNumber::new(0)).unwrap();
+        let entries = (0..).zip([committed, last]).map(|(index, (node, boot))| {
+            let sub_batch = testing::sub_batch(testing::id(node, boot, 1), 1, &[]);
+            LogEntry {
+                index: LogIndex::new(index),
+                term: EntryTerm { term: 1, leader: 2 },
+                payload: testing::entry(1, vec![sub_batch]),
+            }
+        });
+        log.append(entries.collect(), Box::new(drop)).unwrap();
+        log.put_committed(position(1, 2, 0)).unwrap();
+        executor.run_until_idle();
+        let raft = stepping(&executor, start(parts)).await.unwrap();
+        assert_eq!(raft.wrote_in().get(), expected, "{committed:?} {last:?}");
+        stepping(&executor, raft.shutdown()).await;
+    }
 }
 
 #[tokio::test]

@@ -43,6 +43,7 @@ fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<RaftGate>
         group: GROUP,
         raft: raft.clone(),
         database: database.clone(),
+        is_new: true,
         bus: Arc::new(NoPeers),
         clock: Arc::clone(&seams.clock),
         executor: Arc::clone(&seams.executor),

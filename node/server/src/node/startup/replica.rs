@@ -45,6 +45,7 @@ pub(crate) async fn start(
 pub(in crate::node) fn exchange(
     started: &StartedParts<'_>,
     gate: &Arc<RaftGate>,
+    is_new: bool,
 ) -> Result<Arc<Exchange>, StartError> {
     let (options, seams, vitals) = (started.options, started.seams, started.vitals);
     let vfs = Arc::clone(&seams.vfs);
@@ -53,6 +54,7 @@ pub(in crate::node) fn exchange(
         group: started.raft.group(),
         raft: started.raft.clone(),
         database: started.database.clone(),
+        is_new,
         bus: started.bus(),
         clock: Arc::clone(&seams.clock),
         executor: Arc::clone(&seams.executor),

@@ -11,6 +11,7 @@ use super::*;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, sender};
+use crate::replica::rollback::RaftGate;
 use crate::testing::replica::{NoPeers, shards, start_raft};
 
 const NODE: NodeId = NodeId::new(1);
@@ -35,7 +36,9 @@ async fn found(database: &Database, seams: &Seams) -> Arc<Replica> {
     );
     let replica = Arc::new(replica);
     tokio::spawn(packing);
-    tokio::spawn(sender::run(Arc::clone(&replica), Arc::new(NoPeers)));
+    let gate = Arc::new(RaftGate::new());
+    gate.open();
+    tokio::spawn(sender::run(Arc::clone(&replica), Arc::new(NoPeers), gate));
     replica
 }
 

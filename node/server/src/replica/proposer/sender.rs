@@ -24,6 +24,7 @@ use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
 use crate::replica::Replica;
 use crate::replica::leadership::LeaderLocation;
+use crate::replica::rollback::RaftGate;
 
 /// Pause before a resend after a refusal or link failure. Elections take hundreds of milliseconds,
 /// a new leader's first refusals only a few.
@@ -44,6 +45,7 @@ type Submission = BoxFuture<'static, (Attempt, SubmitResult)>;
 struct Sender {
     replica: Arc<Replica>,
     bus: Arc<dyn PeerBus>,
+    gate: Arc<RaftGate>,
     route: Option<LeaderLocation>,
     retry_at: Option<Monotonic>,
     gather: Gather,
@@ -54,12 +56,13 @@ struct Sender {
 }
 
 /// Runs until the node stops or is superseded.
-pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
-    let route = replica.leadership.route();
+pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<RaftGate>) {
+    let route = route_behind(&gate, &replica);
     let mut sender = Sender {
         pacer: Pacer::new(&replica.proposer.holds),
         replica,
         bus,
+        gate,
         route,
         retry_at: None,
         gather: Gather::default(),
@@ -93,6 +96,12 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
             tick.as_mut().reset(ticks.deadline(TICK));
         }
     }
+}
+
+/// A write carries the boot number, which is neither checked nor durable while the gate is closed.
+/// That also holds for the only voter, which leads without any message.
+fn route_behind(gate: &RaftGate, replica: &Replica) -> Option<LeaderLocation> {
+    replica.leadership.route().filter(|_| gate.is_open())
 }
 
 impl Sender {
@@ -192,7 +201,7 @@ impl Sender {
     fn follow_route(&mut self) {
         self.replica.leadership.refresh();
         self.replica.proposer.lock().is_sole_voter = self.replica.leadership.is_sole_voter();
-        let route = self.replica.leadership.route();
+        let route = route_behind(&self.gate, &self.replica);
         if route != self.route {
             tracing::debug!(?route, "writes take another route");
             self.route = route;

@@ -19,7 +19,9 @@ pub(super) struct PositionReport {
 pub(super) struct StartCheck<'a> {
     pub(super) own: NodeId,
     pub(super) disk: FoundDisk,
-    /// The highest boot of this node that has sent a write, according to its own replicated state.
+    /// Whether this start has created the directory. A boot counter of 0 does not prove that.
+    pub(super) is_new: bool,
+    /// The highest boot of this node that has sent a write, according to its own state and log.
     pub(super) wrote: Boot,
     /// The voter sets in its log. An election needs a majority of each.
     pub(super) voters: &'a [BTreeSet<NodeId>],
@@ -39,7 +41,7 @@ pub(super) enum Verdict {
     Proceed,
     /// The disk was rolled back.
     RolledBack {
-        /// The peer that reported it, or this node if its own state shows it.
+        /// The peer that reported it, or this node if its own data shows it.
         by: NodeId,
         /// The position that the peer remembers.
         known: DiskPosition,
@@ -48,7 +50,7 @@ pub(super) enum Verdict {
 
 impl StartCheck<'_> {
     pub(super) fn verdict(&self) -> Verdict {
-        // The counter alone can go back, to a value with which the node would ask no peer.
+        // The counter alone can go back, also on a node that has no peer to ask.
         let wrote = DiskPosition {
             boot: self.wrote,
             last: None,
@@ -67,7 +69,6 @@ impl StartCheck<'_> {
         if let Some((by, known)) = latest {
             return Verdict::RolledBack { by, known };
         }
-        let is_new = self.disk.boot == Boot::default();
         let is_alone =
             self.voters.iter().all(|set| set.iter().eq([&self.own])) && !self.voters.is_empty();
         let have_all = !self.others.is_empty()
@@ -75,7 +76,7 @@ impl StartCheck<'_> {
                 .others
                 .iter()
                 .all(|other| self.heard.contains_key(other));
-        if is_new || is_alone || have_all {
+        if self.is_new || is_alone || have_all {
             return Verdict::Proceed;
         }
         let has_leader = self.heard.values().any(|heard| heard.has_leader);

@@ -42,6 +42,8 @@ pub(crate) struct ExchangeParts {
     pub(crate) group: GroupId,
     pub(crate) raft: Raft,
     pub(crate) database: Database,
+    /// Whether this start has created the database.
+    pub(crate) is_new: bool,
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) executor: Arc<dyn Executor>,
@@ -84,8 +86,7 @@ impl Exchange {
         }
     }
 
-    /// Opens the gate now if the node is new or the only voter. A single voter leads without any
-    /// message, and the boot number must be durable before it appears in the log. Blocks.
+    /// Opens the gate now if the node is new or the only voter, and so has no peer to ask. Blocks.
     ///
     /// # Errors
     /// The boot number cannot be persisted.
@@ -214,7 +215,8 @@ impl Exchange {
         StartCheck {
             own: self.parts.node,
             disk: self.disk,
-            wrote: self.parts.raft.boot_of(self.parts.node),
+            is_new: self.parts.is_new,
+            wrote: self.parts.raft.wrote_in(),
             voters: &self.parts.raft.inspect_membership().voters,
             others: &self.others(),
             heard: &lock(&self.heard),
@@ -373,17 +375,21 @@ impl Exchange {
 
     /// Quarantines this node because its disk was rolled back from `known`.
     async fn quarantine(&self, by: NodeId, known: DiskPosition) {
+        let starts = known.boot.get();
+        let evidence = if by == self.parts.node {
+            format!("its own data has a write of start {starts}")
+        } else {
+            let last = entry_text(known.last);
+            format!("node {by} knows of {starts} starts and {last}")
+        };
         let damage = Damage {
             kind: DamageKind::Diverged,
             path: PathBuf::from("history"),
             offset: known.last.map_or(0, |last| last.index.get()),
             fault: format!(
-                "the disk went back to an earlier state. It was started {} times and ends with {}, and node {by} knows \
-                 of {} starts and {}",
+                "the disk went back to an earlier state. It was started {} times and ends with {}, and {evidence}",
                 self.disk.boot.get(),
                 entry_text(self.disk.end.last),
-                known.boot.get(),
-                entry_text(known.last),
             ),
         };
         let database = self.parts.database.clone();

@@ -4,6 +4,7 @@ use super::*;
 
 /// The state of a node 3 that was started four times before.
 struct Case {
+    is_new: bool,
     boot: u64,
     wrote: u64,
     voters: Vec<BTreeSet<NodeId>>,
@@ -19,6 +20,7 @@ fn nodes(nodes: impl IntoIterator<Item = u16>) -> BTreeSet<NodeId> {
 impl Case {
     fn of(voters: u16) -> Self {
         Self {
+            is_new: false,
             boot: 4,
             wrote: 0,
             voters: vec![nodes(1..=voters)],
@@ -53,6 +55,7 @@ impl Case {
                 boot: Boot::new(self.boot),
                 end: DiskEnd::default(),
             },
+            is_new: self.is_new,
             wrote: Boot::new(self.wrote),
             voters: &self.voters,
             others: &self.others,
@@ -100,6 +103,8 @@ fn a_single_voter_or_a_new_node_does_not_wait() {
     assert_eq!(alone.verdict(), Verdict::Proceed);
     let mut new = Case::of(3);
     new.boot = 0;
+    assert_eq!(new.verdict(), Verdict::Wait, "it may have gone back");
+    new.is_new = true;
     assert_eq!(new.verdict(), Verdict::Proceed);
 }
 
@@ -131,7 +136,7 @@ fn a_node_without_a_log_waits_for_its_configured_peers() {
 }
 
 #[test]
-fn a_boot_counter_behind_the_own_state_is_a_rollback() {
+fn a_boot_counter_behind_the_own_data_is_a_rollback() {
     let rolled_back = |by, boot| Verdict::RolledBack {
         by: NodeId::new(by),
         known: DiskPosition {
