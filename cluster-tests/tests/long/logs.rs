@@ -1,10 +1,11 @@
 //! Logs must report leader changes with their cause, unreachable nodes, and admin actions.
 
 use std::fs;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use kelp_client::{Operation, Transaction};
-use kelp_test_kit::{ClusterNode, eventually, redis_line};
+use kelp_test_kit::{ClusterNode, Process, eventually, kelp_program, redis_line, wait_until};
 use tokio::time::timeout;
 
 use crate::driver::{client_of, program, report_when};
@@ -47,6 +48,29 @@ async fn leader_after(before: Option<u16>, node: &ClusterNode) -> u16 {
         report.hears_leader == Some(true) && report.leader.is_some() && report.leader != before
     });
     report.await.leader.expect("it has one")
+}
+
+#[tokio::test]
+async fn kelp_dev_says_why_a_node_that_it_starts_again_has_ended() {
+    let kelp = program();
+    let file = fs::File::create(kelp.path("printed")).unwrap();
+    let mut dev = Command::new(kelp_program().unwrap());
+    dev.args(["dev", "--nodes", "2", "--base-port", "0", "--dir"]);
+    dev.arg(kelp.path("c")).stdin(Stdio::null());
+    let _dev = Process::start(dev.stdout(file.try_clone().unwrap()).stderr(file)).unwrap();
+    let printed = || fs::read_to_string(kelp.path("printed")).unwrap();
+    wait_until(async || printed().lines().any(|line| line.starts_with("ready"))).await;
+
+    kelp.succeeds("dev node kill 2 --dir c");
+    fs::remove_file(kelp.path("c/n2/data/IDENTITY")).unwrap();
+    kelp.run("dev node start 2 --dir c");
+    let cause = eventually(async || {
+        let printed = printed();
+        let (_, rest) = printed.split_once("the last line of its log: ")?;
+        Some(rest.split_once('\n')?.0.to_owned())
+    });
+    let cause = cause.await;
+    assert!(cause.contains("IDENTITY"), "{cause}");
 }
 
 #[tokio::test]

@@ -305,6 +305,9 @@ impl Supervisor {
                 node.restart_delay = (node.restart_delay * 2).min(RESTART_DELAY_MAX);
             }
             let id = node.process.id;
+            // A node that fails by itself logs the cause last.
+            let has_failed = status.code().is_some_and(|code| code != 0) && fenced.is_none();
+            let cause = has_failed.then(|| last_line(&node.process.log)).flatten();
             let next = match (fenced, node.restart_at) {
                 (Some(fenced), _) => fenced.message,
                 (None, Some(_)) => "it is started again".to_owned(),
@@ -314,6 +317,9 @@ impl Supervisor {
                 ),
             };
             terminal::message(format!("node {id} ended, {status}: {next}"));
+            if let Some(cause) = cause {
+                terminal::message(format!("the last line of its log: {cause}"));
+            }
             self.overview.note(Some(id), &format!("ended, {status}"));
         }
         self.forget_removed();
