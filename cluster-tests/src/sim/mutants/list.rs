@@ -298,10 +298,10 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "reuse_boot",
         place: "storage/src/log/hard_state.rs",
-        bug: "The count of starts is raised in memory only. The next process numbers its \
-              sub-batches like the one before it, and gets answers that were given to others.",
+        bug: "The count of starts is raised in memory only. The next process would number its \
+              sub-batches like the one before it, so it stops when it finds them.",
         needs: Faults(&[Kill, PowerCut, Blackout, Restart]),
-        finder: "log order: an acknowledged write is not in the log, wrong replies",
+        finder: "nodes quarantine themselves although no disk was damaged",
     },
     Mutant {
         name: "reuse_node_id",
