@@ -418,6 +418,16 @@ pub(crate) fn take_varint(bytes: &mut impl Buf) -> Result<u64> {
     Ok(number)
 }
 
+/// Like `take_varint`, for a stored count. Its bound lets callers add to it without a check.
+#[inline]
+pub(crate) fn take_count(bytes: &mut impl Buf) -> Result<u64> {
+    const COUNT_MAX: u64 = 1 << 60;
+    match take_varint(bytes)? {
+        count @ ..=COUNT_MAX => Ok(count),
+        _ => Err(Error::Corrupt("count")),
+    }
+}
+
 /// The LEB128 number at the start of `bytes`, and its length.
 fn long_varint(bytes: &[u8]) -> Option<(u64, usize)> {
     const BYTES_MAX: usize = 10;

@@ -8,7 +8,7 @@ use super::Collection;
 use super::inline::Inline;
 use super::paging::Paging;
 use crate::layout::{
-    HEAD_BYTES, Head, StackKey, copied, put_sized, put_varint, sized_bytes, take_slice,
+    HEAD_BYTES, Head, StackKey, copied, put_sized, put_varint, sized_bytes, take_count, take_slice,
     take_varint, varint_bytes,
 };
 use crate::types::hash;
@@ -36,7 +36,7 @@ impl<'a> RecordRef<'a> {
         Ok(Self {
             head,
             id: take_varint(&mut body)?,
-            count: take_varint(&mut body)?,
+            count: take_count(&mut body)?,
             flags: body.try_get_u8()?,
             header: take_slice(&mut body)?,
             rest: body,

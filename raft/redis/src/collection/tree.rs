@@ -15,7 +15,7 @@ mod tests;
 
 use bytes::Bytes;
 
-use crate::layout::{StackKey, copied, put_varint, take_varint, varint_bytes};
+use crate::layout::{StackKey, copied, put_varint, take_count, take_varint, varint_bytes};
 use crate::{Context, Result};
 pub(crate) use cursor::{Cursor, Passed, ROW_KEY_BYTES};
 pub(crate) use page::Entry;
@@ -60,7 +60,7 @@ impl Tree {
 
     /// Takes its state from the result of `encode_into`.
     pub(crate) fn read(&mut self, mut bytes: &[u8]) -> Result<()> {
-        self.count = take_varint(&mut bytes)?;
+        self.count = take_count(&mut bytes)?;
         self.last_number = take_varint(&mut bytes)?;
         self.detached = take_varint(&mut bytes)?;
         self.root = Page::decode(copied(bytes))?;

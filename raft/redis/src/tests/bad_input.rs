@@ -12,9 +12,10 @@ use super::fixture;
 use crate::acl::Rights;
 use crate::command::Command;
 use crate::context::ROW_WORK;
+use crate::layout::{owner_of, put_varint, record_key};
 use crate::table::{self, Flag, Handler};
 use crate::testing::{Random, Server, split};
-use crate::{Context, Event, Overlay, Reply, Request};
+use crate::{Context, Event, Kind, Overlay, Reply, Request};
 
 const KEYS: &str = "s n t p h l k e i z y g x d ''";
 const NUMBERS: &str = "0 1 -1 2 -2 5 64 -0 0.5 100000 2147483647 -2147483648 4294967295 4294967296 \
@@ -248,12 +249,51 @@ fn damaged_rows_cause_no_panic() {
             }
             random.below(12) > 0
         });
-        let request = Request::command(history[0].clone(), server.version);
-        let mut overlay = Overlay::default();
-        let result =
-            Context::new(&server.store, &mut overlay, server.environment, 0).execute(&request);
-        assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
+        execute_on_damage(server, &history[0]);
     });
+}
+
+/// Random damage rarely hits the one count that a command changes, and never makes it huge.
+#[test]
+fn a_wrong_number_at_any_place_of_a_row_causes_no_panic() {
+    const LEADING_BYTES: usize = 48;
+    let mut varint_max = Vec::new();
+    put_varint(&mut varint_max, u64::MAX);
+    // The new bytes, and how many they replace. The kind of a stream makes any record a stream's.
+    let changes: [(&[u8], usize); 4] = [
+        (&[0], 1),
+        (&varint_max, 1),
+        (&[0xFF; 8], 8),
+        (&[Kind::Stream as u8], 1),
+    ];
+    for_each_example(1, |server, generator, index, history| {
+        let command = &generator.examples[index];
+        history.push(command.clone());
+        let mut rows = server.store.rows.clone();
+        rows.retain(|row, _| match owner_of(row) {
+            Some((_, key, _)) => command.contains(&key),
+            None => command.iter().any(|key| *row == record_key(0, key)),
+        });
+        for (row, intact) in rows {
+            for at in 0..intact.len().min(LEADING_BYTES) {
+                for (new, length) in changes {
+                    let rest = intact.get(at + length..).unwrap_or_default();
+                    let damaged = [&intact[..at], new, rest].concat();
+                    server.store.rows.insert(row.clone(), damaged.into());
+                    execute_on_damage(server, command);
+                }
+            }
+            server.store.rows.insert(row, intact);
+        }
+    });
+}
+
+/// The command must reply or report the damage. The store stays as it is.
+fn execute_on_damage(server: &Server, command: &[Bytes]) {
+    let request = Request::command(command.to_vec(), server.version);
+    let mut overlay = Overlay::default();
+    let result = Context::new(&server.store, &mut overlay, server.environment, 0).execute(&request);
+    assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
 }
 
 /// The table names the keys of a command separately from its handler, which may parse differently.

@@ -12,7 +12,7 @@ use super::fields::{Field, Hash, has_passed};
 use crate::collection::Collection;
 use crate::collection::members::{HASH_BYTES, hash_bytes, hash_of, short_name};
 use crate::context::WRITE_WORK;
-use crate::layout::{prefix_span, put_varint, take_varint};
+use crate::layout::{prefix_span, put_varint, take_count, take_varint};
 use crate::{
     Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Result,
     Settings, Span, Value,
@@ -229,9 +229,10 @@ impl Summary {
         if header.is_empty() {
             return Ok(Self::default());
         }
+        let count = take_count(&mut header)?;
         let mut take = || take_varint(&mut header);
         Ok(Self {
-            count: take()?,
+            count,
             first: (take()?, take()?),
             latest: take()?,
             is_stale: false,

@@ -49,6 +49,7 @@ impl List {
             if positions.end.checked_sub(positions.start) < Some(collection.count)
                 || !is_reachable(positions.start)
                 || !is_reachable(positions.end)
+                || element_bytes_max > u32::MAX.into()
             {
                 return Err(Error::Corrupt("list header"));
             }

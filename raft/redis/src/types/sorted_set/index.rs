@@ -17,7 +17,7 @@ use super::position::{self, ALL, SCORE_BYTES, after};
 use crate::collection::Collection;
 use crate::collection::members::{NAME_BYTES_MAX, hash_of};
 use crate::context::POINT_DELETES_MAX;
-use crate::layout::{put_sized, put_varint, take_sized, take_varint};
+use crate::layout::{put_sized, put_varint, take_count, take_sized};
 use crate::{Context, Direction, Error, Result, Row, Span};
 
 pub(super) const ORDER: u8 = 2;
@@ -76,7 +76,7 @@ impl Index {
         let header = &mut Bytes::copy_from_slice(header);
         Ok(Self {
             count,
-            leading: [take_varint(header)?, take_varint(header)?],
+            leading: [take_count(header)?, take_count(header)?],
             lowest: position::checked(take_sized(header)?)?,
             highest: position::checked(take_sized(header)?)?,
         })
@@ -283,7 +283,7 @@ impl Index {
             let mut counters = self.scan(context, set, COUNTERS[level], below, Direction::Reverse);
             if let Some(row) = counters.next() {
                 let (counter, mut value) = row?;
-                return Ok((Some(counter), take_varint(&mut value)?));
+                return Ok((Some(counter), take_count(&mut value)?));
             }
         }
         Ok((None, self.leading[level]))
@@ -323,7 +323,7 @@ impl Index {
             {
                 let (counter, mut value) = row?;
                 (start, rank) = (counter, next_rank);
-                next_rank += take_varint(&mut value)?;
+                next_rank += take_count(&mut value)?;
             }
         }
         Ok((start, rank))
@@ -334,7 +334,7 @@ impl Index {
         let rows = self.scan(context, set, table, span, Direction::Forward);
         let counts = rows.map(|row| match row? {
             _ if table == ORDER => Ok(1),
-            (_, mut value) => take_varint(&mut value),
+            (_, mut value) => take_count(&mut value),
         });
         counts.sum()
     }
@@ -386,7 +386,7 @@ fn take_counter(
     let key = set.row_key(COUNTERS[level], position);
     let mut value = context.get(&key)?.ok_or(BAD_COUNT)?;
     context.delete(key)?;
-    take_varint(&mut value)
+    take_count(&mut value)
 }
 
 /// The position of a row that must exist.

@@ -9,14 +9,14 @@ use bytes::{Buf, Bytes};
 
 use super::delivery::Delivery;
 use super::id::{ALL, Ids};
-use super::id_table::IdTable;
+use super::id_table::{BAD_COUNT, IdTable};
 use super::idle::IdleIndex;
 use super::named_row::NamedRow;
-use super::record::Stream;
+use super::record::{Stream, require_rows};
 use crate::collection::Collection;
 use crate::collection::tree::PAGES;
 use crate::context::{ROW_WORK, WRITE_WORK};
-use crate::layout::{join, prefix_span, put_varint, take_varint};
+use crate::layout::{join, prefix_span, put_varint, take_count, take_varint};
 use crate::{Class, Context, Direction, Error, Result, StreamId};
 
 /// Tables of the collection.
@@ -131,7 +131,7 @@ impl Group {
 
     /// Removes the group. The caller saves the stream.
     pub(super) fn destroy(self, context: &mut Context<'_>, stream: &mut Stream) -> Result<()> {
-        stream.group_count -= 1;
+        stream.group_count = stream.group_count.checked_sub(1).ok_or(BAD_COUNT)?;
         if self.consumer_count > 0 || self.pending.count > 0 {
             // Always by range: a scan would pass the tombstones of all acknowledged entries.
             context.delete_span(prefix_span(self.prefix), u64::MAX)?;
@@ -244,7 +244,7 @@ impl Group {
             }
         }
         consumer.pending.clear(context)?;
-        self.consumer_count -= 1;
+        self.consumer_count = self.consumer_count.checked_sub(1).ok_or(BAD_COUNT)?;
         context.delete(consumer.row.key)
     }
 
@@ -392,8 +392,8 @@ impl Group {
             pending: IdTable::decode(join(&[&prefix, &[PENDING]]), value)?,
             last_id: StreamId::take(value)?,
             entries_read: take_optional(value)?,
-            consumer_count: take_varint(value)?,
-            consumers_added: take_varint(value)?,
+            consumer_count: take_count(value)?,
+            consumers_added: take_count(value)?,
             idle: (!value.is_empty())
                 .then(|| IdleIndex::decode(&prefix, value))
                 .transpose()?,
@@ -476,6 +476,7 @@ pub(crate) fn groups_unchanged_since(
     context: &mut Context<'_>,
     collection: &Collection,
 ) -> Result<u64> {
+    require_rows(collection)?;
     let key = collection.row_key(UNCHANGED_SINCE, &[]);
     if let Some(mut row) = context.get(&key)? {
         return take_varint(&mut row);

@@ -7,10 +7,10 @@ use bytes::{Buf, Bytes};
 
 use super::id::{ALL, Ids};
 use crate::context::ROW_WORK;
-use crate::layout::{StackKey, join, put_varint, take_varint};
+use crate::layout::{StackKey, join, put_varint, take_count};
 use crate::{Context, Direction, Error, Result, Span, StreamId};
 
-const BAD_COUNT: Error = Error::Corrupt("stream count");
+pub(super) const BAD_COUNT: Error = Error::Corrupt("stream count");
 
 type IdRows<'a> = Box<dyn Iterator<Item = Result<(StreamId, Bytes)>> + 'a>;
 
@@ -36,7 +36,7 @@ impl IdTable {
 
     pub(super) fn decode(prefix: Bytes, bytes: &mut impl Buf) -> Result<Self> {
         Ok(Self {
-            count: take_varint(bytes)?,
+            count: take_count(bytes)?,
             first: StreamId::take(bytes)?,
             ceiling: StreamId::take(bytes)?,
             ..Self::new(prefix)
@@ -162,7 +162,7 @@ impl IdTable {
             context.delete_span(self.key(self.first)..self.key(kept), count)?;
         }
         self.first = kept;
-        self.count -= count;
+        self.count = self.count.checked_sub(count).ok_or(BAD_COUNT)?;
         Ok(())
     }
 

@@ -6,8 +6,8 @@ use super::id::{Ids, WRITTEN_BYTES_MAX};
 use super::id_table::IdTable;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
-use crate::layout::{put_sized, put_varint, take_sized, take_varint, varint_bytes};
-use crate::{Context, Direction, Kind, Reply, Result, StreamId};
+use crate::layout::{put_sized, put_varint, take_count, take_sized, take_varint, varint_bytes};
+use crate::{Context, Direction, Error, Kind, Reply, Result, StreamId};
 
 const ENTRIES: u8 = 6;
 
@@ -69,16 +69,17 @@ impl Stream {
     }
 
     pub(super) fn decode(collection: Box<Collection>) -> Result<Self> {
+        require_rows(&collection)?;
         let header = &mut &collection.header[..];
         Ok(Self {
             entries: IdTable::decode(collection.row_key(ENTRIES, &[]), header)?,
             last_id: StreamId::take(header)?,
             max_deleted_id: StreamId::take(header)?,
             chunk_end: StreamId::take(header)?,
-            chunk_trimmed: take_varint(header)?,
+            chunk_trimmed: take_count(header)?,
             entries_added: take_varint(header)?,
-            group_count: take_varint(header)?,
-            groups_added: take_varint(header)?,
+            group_count: take_count(header)?,
+            groups_added: take_count(header)?,
             collection,
         })
     }
@@ -217,4 +218,12 @@ fn map_fields<T>(
         fields.push(item(take_sized(&mut value)?));
     }
     Ok(fields)
+}
+
+/// A stored stream is never inline.
+pub(super) fn require_rows(collection: &Collection) -> Result<()> {
+    if collection.is_inline() {
+        return Err(Error::Corrupt("stream"));
+    }
+    Ok(())
 }
