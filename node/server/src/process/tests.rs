@@ -131,6 +131,9 @@ fn a_quarantined_directory_is_refused_with_what_was_found_and_what_helps() {
     );
     let unknown = message(None);
     assert!(unknown.contains("does not say why"), "{unknown}");
+    for text in [corrupt, unreadable, unknown, found(DamageKind::Diverged)] {
+        assert!(text.contains("A single node"), "{text}");
+    }
 }
 
 #[test]

@@ -45,24 +45,25 @@ pub(crate) fn replacement_text(kind: DamageKind) -> &'static str {
     match kind {
         DamageKind::Corrupt => {
             "the other members hold its data: `kelp rebuild` throws this copy away and lets the node \
-             start from scratch; docs/operations/bad-data.md"
+             start from scratch. A single node needs a backup instead; docs/operations/bad-data.md"
         }
         DamageKind::Diverged => {
             "if the disks of other members were rolled back, this node may hold the only copy of \
              some writes: keep its directory. Otherwise the other members hold its data: `kelp rebuild` \
-             throws this copy away; docs/operations/bad-data.md"
+             throws this copy away. A single node cannot be rebuilt; docs/operations/bad-data.md"
         }
         DamageKind::Unreadable => {
             "look at the disk and at the system's log: when it reads again, remove the file \
              QUARANTINE and start, and every byte is checked again; when it does not, `kelp rebuild` lets \
-             the node start from scratch; docs/operations/bad-data.md"
+             the node start from scratch. A single node needs a backup instead; docs/operations/bad-data.md"
         }
     }
 }
 
 /// The remedy if the marker does not name the kind of damage.
 pub(crate) const REPLACEMENT_TEXT_UNKNOWN: &str = "its data was found damaged, and the other \
-     members hold it: `kelp rebuild` lets the node start from scratch; docs/operations/bad-data.md";
+     members hold it: `kelp rebuild` lets the node start from scratch. A single node needs a backup \
+     instead; docs/operations/bad-data.md";
 
 #[cfg(test)]
 mod tests;
