@@ -11,8 +11,8 @@ use crate::base::payload;
 use crate::base::type_config::TypeConfig;
 use crate::log::vote_record;
 use crate::rpc::message::{
-    AppendReply, Candidacy, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind,
-    ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
+    AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
+    RaftKind, ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
 };
 
 pub use kelp_state::internal::state_records;
@@ -32,8 +32,8 @@ pub fn peer_request(bytes: &Bytes) {
         Some(RaftKind::SnapshotChunk) => check_body::<SnapshotChunk>(body),
         Some(RaftKind::SnapshotFinish) => check_body::<TransferId>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmRequest>(body),
-        // The body of a read index request is empty.
-        Some(RaftKind::ReadIndex) | None => {}
+        // These have no body.
+        Some(RaftKind::ReadIndex | RaftKind::Clock) | None => {}
     }
 }
 
@@ -50,6 +50,7 @@ pub fn peer_reply(bytes: &Bytes) {
         Some(RaftKind::Transfer) => check_body::<TransferLeaderResponse<TypeConfig>>(body),
         Some(RaftKind::ReadIndex) => check_body::<ReadIndexReply>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmReply>(body),
+        Some(RaftKind::Clock) => check_body::<ClockReply>(body),
         Some(RaftKind::SnapshotBegin | RaftKind::SnapshotChunk | RaftKind::SnapshotFinish) => {
             check_body::<SnapshotReply>(body);
         }

@@ -20,11 +20,12 @@ use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
+use crate::reads::clocks::ReplicatedClock;
 use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
 use crate::rpc::message::{
-    AppendReply, Candidacy, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind,
-    SnapshotBegin, SnapshotReply,
+    AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
+    RaftKind, SnapshotBegin, SnapshotReply,
 };
 use crate::snapshot::Receiver;
 use crate::snapshot::state_machine::OpenRaft;
@@ -34,6 +35,7 @@ pub(crate) struct Server {
     pub(crate) group: GroupId,
     pub(crate) raft: OpenRaft,
     pub(crate) reads: Arc<ReadIndex>,
+    pub(crate) time: Arc<ReplicatedClock>,
     pub(crate) backlog: Backlog,
     pub(crate) conflicts: ConflictCheck,
     pub(crate) snapshots: Arc<Receiver>,
@@ -88,6 +90,7 @@ impl Server {
             RaftKind::Transfer => self.transfer(from, body)?,
             RaftKind::ReadIndex => self.read_index(),
             RaftKind::Confirm => self.confirm(from, body)?,
+            RaftKind::Clock => self.replicated_clock(),
             RaftKind::SnapshotBegin => self.snapshot_begin(from, body)?,
             RaftKind::SnapshotChunk => snapshot_step(receiver().chunk(from, decode(body)?)),
             RaftKind::SnapshotFinish => snapshot_step(receiver().finish(from, decode(body)?)),
@@ -177,6 +180,11 @@ impl Server {
             confirms: self.submitted_vote.confirms(&request.vote),
         };
         Ok(std::future::ready(Ok(reply.encode())).boxed())
+    }
+
+    fn replicated_clock(&self) -> Answer {
+        let reply = ClockReply(self.time.answer_leader());
+        std::future::ready(Ok(reply.encode())).boxed()
     }
 
     fn snapshot_begin(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {

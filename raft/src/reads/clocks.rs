@@ -6,17 +6,18 @@
 //!
 //! - For deadlines that are dates, the state stores the offset of Unix time from the replicated
 //!   clock. The leader corrects it when the wall clocks of a majority have changed.
-//! - If a new leader's machine has rebooted since it last knew the time, and there was no leader
-//!   meanwhile, the same offset gives the cluster's downtime.
+//! - If the machines of a new leader and of all voters that answer it have rebooted since they last
+//!   knew the time, the same offset gives the cluster's downtime.
 //!
 //! ```text
 //! leader    entries and answers to reads show its clock
 //! follower  syncs periodically; continues from that time when it becomes leader
-//! restart   asks the leader; as leader, resumes from its stored boottime offset, or after a
-//!           reboot of the machine uses the wall clocks of a majority
+//! restart   asks the leader; as leader, resumes from its stored boottime offset
+//! reboot    asks the leader; as leader, asks the voters, and then uses the wall clocks of a majority
 //! ```
 
 mod counted_clock;
+mod voter_poll;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,10 +34,12 @@ use crate::applier::Progress;
 use crate::base::lock::Lock;
 use crate::base::type_config::voter_sets;
 use crate::reads::read_index::ReadIndex;
+use crate::rpc::links::Links;
 use crate::rpc::member_clocks::MemberClocks;
 use crate::snapshot::state_machine::OpenRaft;
 
 use counted_clock::{CountedClock, difference};
+use voter_poll::VoterPoll;
 
 /// Logged clock offsets are corrected when they are this far off: well below the TTL precision of
 /// one second, and above message latency.
@@ -45,7 +48,7 @@ const TOLERANCE_MILLIS: u64 = 250;
 /// How often a follower syncs with the leader. Unsynchronized clocks drift 1 s in three hours.
 const SYNC_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The sync interval while the time is unknown.
+/// The pause after a sync that has failed.
 const SYNC_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout for the leader's reply, after which the request is retried.
@@ -54,7 +57,7 @@ const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long a leader that depends on wall clocks waits for a majority of them to agree.
 const AGREEMENT_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The poll interval during that wait.
+/// The poll interval of a leader that does not know the time.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The replicated clock of one node.
@@ -66,26 +69,27 @@ pub(crate) struct ReplicatedClock {
     progress: watch::Receiver<Progress>,
     state: StateReader,
     counted: CountedClock,
+    poll: VoterPoll,
     /// Since when this node has been leader without knowing the time.
     unknown_since: Lock<Option<Boottime>>,
 }
 
 impl ReplicatedClock {
-    /// The time starts out unknown. `members` holds the observed wall clocks.
+    /// The time starts out unknown.
     pub(crate) fn new(
-        node: NodeId,
         raft: OpenRaft,
         clock: Arc<dyn Clock>,
-        members: Arc<MemberClocks>,
+        links: Arc<Links>,
         progress: watch::Receiver<Progress>,
         state: StateReader,
     ) -> Self {
         Self {
-            node,
+            node: links.node,
             raft,
             counted: CountedClock::new(Arc::clone(&clock)),
             clock,
-            members,
+            members: Arc::clone(&links.clocks),
+            poll: VoterPoll::new(links),
             progress,
             state,
             unknown_since: Lock::default(),
@@ -110,6 +114,7 @@ impl ReplicatedClock {
                 self.recover_time();
             } else {
                 *self.unknown_since.lock() = None;
+                self.poll.reset();
             }
         }
         self.counted.now(self.applied().clock)
@@ -127,6 +132,16 @@ impl ReplicatedClock {
                 return false;
             }
         }
+    }
+
+    /// The time for a leader that asks: as counted, or by the offset that the previous process stored.
+    pub(crate) fn answer_leader(&self) -> Option<StampMillis> {
+        let applied = self.applied().clock;
+        self.counted.now(applied).or_else(|| {
+            // A node that cannot read its state exits soon.
+            let written = self.state.view().machine_of(self.node).ok()??;
+            Some(self.counted.now_by(written)?.max(applied))
+        })
     }
 
     /// The operations to propose so that other nodes and this node's next boot learn its offsets.
@@ -157,7 +172,7 @@ impl ReplicatedClock {
     }
 
     /// Recovers the time on a leader that has not learned it: from the offset that the previous
-    /// process stored, or else from the wall clocks.
+    /// process stored, or from the wall clocks once the voters could not tell it.
     fn recover_time(&self) {
         let Ok(written) = self.state.view().machine_of(self.node) else {
             // A node that cannot read its state exits soon.
@@ -169,6 +184,9 @@ impl ReplicatedClock {
         let now = self.clock.boottime();
         let since = *self.unknown_since.lock().get_or_insert(now);
         let voters = self.voter_sets();
+        if !self.poll.is_exhausted(&voters) {
+            return;
+        }
         let members = self.members_with_own();
         let unix = members.agreed(&voters).or_else(|| {
             let is_late = now.saturating_duration_since(since) >= AGREEMENT_TIME_MAX;
@@ -214,17 +232,32 @@ impl ReplicatedClock {
         voter_sets(membership.membership())
     }
 
-    /// Syncs with the leader's clock; returns whether the time is known.
+    /// Asks the voters whenever this node leads, until the time is known or the core stops.
+    pub(crate) async fn poll_voters(self: Arc<Self>) {
+        let mut metrics = self.raft.metrics();
+        while self.known_now().is_none() {
+            let is_stopped = if self.has_applied_own_term() {
+                self.poll.ask(&self.voter_sets(), &self.counted).await;
+                let updates = tokio::time::timeout(POLL_INTERVAL, metrics.changed());
+                matches!(updates.await, Ok(Err(_)))
+            } else {
+                metrics.changed().await.is_err()
+            };
+            if is_stopped {
+                return;
+            }
+        }
+    }
+
+    /// Syncs with the leader's clock; returns whether that succeeded.
     async fn follow(&self, reads: &Arc<ReadIndex>) -> bool {
         let asked = self.clock.boottime();
-        if let Ok(point) = reads.point(SYNC_TIME_MAX).await
-            && !self.leads()
-        {
-            let now = self.clock.boottime();
-            let within = now.as_millis().saturating_sub(asked.as_millis());
-            self.counted.follow(point.time, within);
-        }
-        self.counted.is_known()
+        let Ok(point) = reads.point(SYNC_TIME_MAX).await else {
+            return false;
+        };
+        let now = self.clock.boottime();
+        let within = now.as_millis().saturating_sub(asked.as_millis());
+        !self.leads() && self.counted.follow(point.time, within)
     }
 }
 
@@ -235,8 +268,8 @@ pub(crate) async fn follow_leader(
     mut updates: watch::Receiver<u64>,
 ) {
     loop {
-        let is_known = time.leads() || time.follow(&reads).await;
-        let pause = if is_known {
+        let is_in_sync = time.leads() || time.follow(&reads).await;
+        let pause = if is_in_sync {
             SYNC_INTERVAL
         } else {
             SYNC_RETRY_INTERVAL

@@ -96,8 +96,7 @@ impl Raft {
         let (progress, keyspace) = (applier.progress.clone(), state.keyspace().clone());
         let clock = Arc::clone(&parts.seams.clock);
         let shipping = shipping(&options, &parts, fixed.is_archived.then_some(&log));
-        let members = Arc::new(MemberClocks::new(Arc::clone(&clock)));
-        let links = links(&options, &parts, &members);
+        let links = links(&options, &parts);
         let machine = StateMachine::new(
             applier.clone(),
             store.clone(),
@@ -110,10 +109,9 @@ impl Raft {
         let (raft, hold) = open_raft(&options, config, &links, &shipping, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
-            options.node,
             raft.clone(),
             Arc::clone(&clock),
-            members,
+            Arc::clone(&links),
             progress.clone(),
             state.clone(),
         ));
@@ -125,6 +123,7 @@ impl Raft {
             group: options.group,
             raft: raft.clone(),
             reads: Arc::clone(&reads),
+            time: Arc::clone(&time),
             backlog: Backlog {
                 log: log.clone(),
                 progress: progress.clone(),
@@ -194,6 +193,7 @@ impl Raft {
         ));
         task::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
+        task::spawn(Arc::clone(&time).poll_voters());
         task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
         self
     }
@@ -215,13 +215,13 @@ fn shipping(options: &RaftOptions, parts: &RaftParts, archived: Option<&Log>) ->
     Arc::new(shipping)
 }
 
-fn links(options: &RaftOptions, parts: &RaftParts, members: &Arc<MemberClocks>) -> Arc<Links> {
+fn links(options: &RaftOptions, parts: &RaftParts) -> Arc<Links> {
     Arc::new(Links {
         node: options.node,
         group: options.group,
         timing: options.timing,
         bus: Arc::clone(&parts.bus),
-        clocks: Arc::clone(members),
+        clocks: Arc::new(MemberClocks::new(Arc::clone(&parts.seams.clock))),
         ticks: Ticks::of(&*parts.seams.clock),
     })
 }

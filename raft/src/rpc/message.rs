@@ -12,7 +12,7 @@ mod snapshot;
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
 use kelp_state::internal::CONFIRM_LEADER;
-use kelp_state::{GroupId, NodeId};
+use kelp_state::{CLOCK_FEATURES, GroupId, NodeId};
 
 use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::task::copy_step;
@@ -21,7 +21,7 @@ use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 pub(crate) use append::AppendReply;
 pub(crate) use election::Candidacy;
 pub use read::ReadPoint;
-pub(crate) use read::{ConfirmReply, ConfirmRequest, ReadIndexReply};
+pub(crate) use read::{ClockReply, ConfirmReply, ConfirmRequest, ReadIndexReply};
 pub(crate) use snapshot::{
     BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Meta, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,
     TransferId,
@@ -51,6 +51,7 @@ pub(crate) enum RaftKind {
     SnapshotChunk = 7,
     SnapshotFinish = 8,
     Confirm = 9,
+    Clock = 10,
 }
 
 impl RaftKind {
@@ -65,6 +66,7 @@ impl RaftKind {
             7 => Self::SnapshotChunk,
             8 => Self::SnapshotFinish,
             9 => Self::Confirm,
+            10 => Self::Clock,
             _ => return None,
         })
     }
@@ -73,6 +75,7 @@ impl RaftKind {
     pub(crate) fn features_min(self) -> u32 {
         match self {
             Self::Confirm => CONFIRM_LEADER,
+            Self::Clock => CLOCK_FEATURES,
             _ => 0,
         }
     }

@@ -80,8 +80,8 @@ pub(crate) struct Cluster {
     start: Instant,
     /// By how much the wall clocks of machines are wrong.
     skews: BTreeMap<NodeId, i64>,
-    /// How often all machines have rebooted.
-    pub(crate) machine_starts: u8,
+    /// How often each machine has rebooted.
+    reboots: BTreeMap<NodeId, u8>,
     rng: SeededRng,
     pumps: Arc<Pumps>,
     /// The number of the next sub-batch of the tests' client.
@@ -120,7 +120,7 @@ impl Cluster {
             disks,
             start: Instant::now(),
             skews: BTreeMap::new(),
-            machine_starts: 0,
+            reboots: BTreeMap::new(),
             rng: SeededRng::new(options.seed),
             options,
             installed: BTreeMap::new(),
@@ -144,6 +144,11 @@ impl Cluster {
     pub(crate) fn skew(&mut self, node: NodeId, millis: i64) {
         self.skews.insert(node, millis);
         self.nodes[&node].clock.skew(millis);
+    }
+
+    /// Lets the node's next start follow a reboot of its machine.
+    pub(crate) fn reboot(&mut self, node: NodeId) {
+        *self.reboots.entry(node).or_default() += 1;
     }
 
     /// Starts a node that is new to the group, on an empty disk.
@@ -201,7 +206,7 @@ impl Cluster {
     /// Starts a node that is down on the disk it left.
     pub(crate) async fn restart(&mut self, node: NodeId) {
         let disk = self.disks.remove(&node).unwrap();
-        let machine = MachineBoot::new([self.machine_starts; 16]);
+        let machine = MachineBoot::new([*self.reboots.entry(node).or_default(); 16]);
         let clock = Arc::new(VirtualClock::new(self.start, machine));
         clock.skew(self.skews.get(&node).copied().unwrap_or_default());
         let executor = |part| self.pumps.add(node, part, clock.clone());

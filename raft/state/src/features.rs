@@ -27,6 +27,7 @@
 //! | 18 | sessions of the nodes and the opcode `cancel`, the count of entries that publish (`docs/formats/entry.md`); numbers and signals in the relay (`docs/formats/relay.md`) |
 //! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables; the peer message `holds` |
 //! | 20 | the changes of RESTORE and ZSCAN that `docs/formats/redis.md` lists for it |
+//! | 21 | the peer message `clock`; sent to any peer that supports it |
 
 use kelp_storage::SstableFormat;
 
@@ -143,6 +144,9 @@ pub const COSTS_FEATURES: u32 = kelp_redis::COSTS_FEATURES;
 
 /// The feature version in which RESTORE divides the groups of a stream, and ZSCAN a small tree.
 pub const PARTS_FEATURES: u32 = kelp_redis::PARTS_FEATURES;
+
+/// The feature version in which a new leader can ask the voters for the replicated clock.
+pub const CLOCK_FEATURES: u32 = 21;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

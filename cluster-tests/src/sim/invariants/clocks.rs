@@ -1,8 +1,8 @@
 //! Checks that replicated clocks track true time across clock jumps, restarts and elections.
 //!
 //! A leader that has not received the time derives it from its previous process's clock record in
-//! the log. After a machine reboot it can only use the wall clock, which may have been changed. So
-//! checks pause for a while after such a node learns the time.
+//! the log. After a machine reboot it asks the voters, and may be left with the wall clocks, which
+//! may have been changed. So checks pause for a while after such a node learns the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -43,6 +43,12 @@ impl CountedClock {
         is_same
     }
 
+    /// The current time by the previous process's offset; `None` if the machine has rebooted.
+    pub(crate) fn now_by(&self, before: MachineClock) -> Option<StampMillis> {
+        let is_same = self.clock.machine_boot() == Some(before.boot);
+        is_same.then(|| after(self.boottime_millis(), before.ahead_millis))
+    }
+
     /// The current time, at least `applied`; `None` while unknown.
     #[inline]
     pub(crate) fn now(&self, applied: StampMillis) -> Option<StampMillis> {
@@ -65,17 +71,27 @@ impl CountedClock {
         self.ahead.lock().get_or_insert(ahead);
     }
 
+    /// Like [`start_at`](Self::start_at), for the reply to a request of `asked_millis` boottime. An
+    /// old reply is ignored.
+    pub(crate) fn start_by_reply(&self, time: StampMillis, asked_millis: u64) {
+        if self.boottime_millis().saturating_sub(asked_millis) <= ANSWER_MILLIS_MAX {
+            self.start_at(time);
+        }
+    }
+
     /// Syncs to a leader time `leader_time`, read within the last `within_millis`. The clock moves only
-    /// if it is outside that interval, so slow replies do not shift it. Old replies are ignored.
-    pub(crate) fn follow(&self, leader_time: StampMillis, within_millis: u64) {
+    /// if it is outside that interval, so slow replies do not shift it. Returns false for an old reply,
+    /// which is ignored.
+    pub(crate) fn follow(&self, leader_time: StampMillis, within_millis: u64) -> bool {
         if within_millis > ANSWER_MILLIS_MAX {
-            return;
+            return false;
         }
         let boottime_millis = self.boottime_millis();
         let latest = StampMillis::new(leader_time.get().saturating_add(within_millis));
         let mut ahead = self.ahead.lock();
         let now = ahead.map_or(leader_time, |ahead| after(boottime_millis, ahead));
         *ahead = Some(difference(now.clamp(leader_time, latest), boottime_millis));
+        true
     }
 
     /// The offset to store for the next process on this machine.
@@ -86,7 +102,7 @@ impl CountedClock {
         })
     }
 
-    fn boottime_millis(&self) -> u64 {
+    pub(super) fn boottime_millis(&self) -> u64 {
         self.clock.boottime().as_millis()
     }
 }

@@ -2,10 +2,10 @@
 
 use kelp_state::internal::DATES;
 use kelp_state::testing::id;
-use kelp_state::{Deadline, Expiry};
+use kelp_state::{CLOCK_FEATURES, Deadline, Expiry, KnownFeatures};
 
 use super::*;
-use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
+use Event::{AllMachinesStart, AllStart, LeaderStarts, Reboot, SetAll, SetOne};
 
 const SECOND: i64 = 1_000;
 const HOUR: i64 = 3_600 * SECOND;
@@ -39,6 +39,13 @@ enum Event {
     AllStart,
     /// All machines reboot.
     AllMachinesStart,
+    /// So many machines reboot, all wall clocks get the offset meanwhile, and a rebooted node wins the
+    /// election. The other processes go on, or restart.
+    Reboot {
+        machines: usize,
+        others_start: bool,
+        offset: i64,
+    },
 }
 
 /// A cluster whose nodes log their clock offsets.
@@ -50,7 +57,13 @@ struct Fixture {
 
 impl Fixture {
     async fn new(node_count: u16) -> Self {
-        let mut cluster = Cluster::start(ClusterOptions::new(node_count)).await;
+        Self::with_features(node_count, CLOCK_FEATURES).await
+    }
+
+    async fn with_features(node_count: u16, newest: u32) -> Self {
+        let mut options = ClusterOptions::new(node_count);
+        options.features = KnownFeatures { oldest: 1, newest };
+        let mut cluster = Cluster::start(options).await;
         let raise = cluster.sub_batch(&[Operation::RaiseFeatures { version: DATES }]);
         cluster.submit(&raise).await;
         let mut fixture = Self {
@@ -71,8 +84,27 @@ impl Fixture {
             }
             AllStart => self.start_again(&self.cluster.live()).await,
             AllMachinesStart => {
-                self.cluster.machine_starts += 1;
-                self.start_again(&self.cluster.live()).await;
+                let nodes = self.cluster.live();
+                for node in &nodes {
+                    self.cluster.reboot(*node);
+                }
+                self.start_again(&nodes).await;
+            }
+            Reboot {
+                machines,
+                others_start,
+                offset,
+            } => {
+                let leader = self.cluster.leader().await;
+                let nodes = [vec![leader], self.cluster.followers(leader)].concat();
+                for node in &nodes[..machines] {
+                    self.cluster.reboot(*node);
+                }
+                self.elect_only(leader);
+                self.set(&nodes, offset);
+                let down = if others_start { nodes.len() } else { machines };
+                self.start_again(&nodes[..down]).await;
+                assert_eq!(self.cluster.leader().await, leader);
             }
         }
         self.log_clock_offsets().await;
@@ -82,6 +114,21 @@ impl Fixture {
         for node in nodes {
             self.cluster.skew(*node, millis);
         }
+    }
+
+    /// Loses the other candidates' requests. Also delays the clock requests to the last node.
+    fn elect_only(&self, winner: NodeId) {
+        let slow = *self.cluster.followers(winner).last().unwrap();
+        self.cluster.network.filter(move |message| {
+            let is_vote = [RaftKind::PreVote, RaftKind::Vote].map(|kind| message.is_request(kind));
+            if is_vote.contains(&true) && message.from != winner {
+                Verdict::Lose
+            } else if message.is_request(RaftKind::Clock) && message.to == slow {
+                Verdict::Delay(Duration::from_millis(100))
+            } else {
+                Verdict::Pass
+            }
+        });
     }
 
     async fn start_again(&mut self, nodes: &[NodeId]) {
@@ -203,9 +250,53 @@ async fn a_ttl_is_unaffected_by_a_restart_of_all_processes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_ttl_is_unaffected_by_reboots_while_one_machine_stays_up() {
+    for (machines, others_start) in [(1, false), (1, true), (2, false), (2, true)] {
+        let mut fixture = Fixture::new(3).await;
+        for offset in [HOUR, -2 * DAY] {
+            let reboot = Reboot {
+                machines,
+                others_start,
+                offset,
+            };
+            fixture.check(&[SetAll(0)], &[reboot]).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_repeats_a_sync_that_has_failed() {
+    let mut cluster = Fixture::new(3).await.cluster;
+    let (leader, follower) = cluster.leader_and_follower().await;
+    // The other two reboot with wall clocks that are ahead, so the follower's clock is behind theirs.
+    cluster.network.isolate(&[follower]);
+    for node in cluster.followers(follower) {
+        cluster.reboot(node);
+        cluster.skew(node, HOUR);
+        cluster.crash(node);
+    }
+    for node in (1..=3).map(NodeId::new).filter(|node| *node != follower) {
+        cluster.restart(node).await;
+    }
+    until("the time", || cluster.raft(leader).known_stamp().is_some()).await;
+    cluster
+        .network
+        .lose(|message| message.is_request(RaftKind::ReadIndex));
+    sleep(Duration::from_secs(2)).await;
+    let apart = || {
+        let [own, other] = [follower, leader].map(|node| cluster.raft(node).now_stamp().get());
+        Duration::from_millis(own.abs_diff(other))
+    };
+    assert!(apart() > EXACT);
+    cluster.network.heal();
+    sleep(Duration::from_secs(2)).await;
+    assert!(apart() <= EXACT, "{:?} apart", apart());
+}
+
+#[tokio::test(start_paused = true)]
 async fn wall_clocks_bridge_a_start_of_all_machines() {
-    for node_count in [1, 3] {
-        let mut fixture = Fixture::new(node_count).await;
+    for (node_count, features) in [(1, CLOCK_FEATURES), (3, CLOCK_FEATURES), (3, DATES)] {
+        let mut fixture = Fixture::with_features(node_count, features).await;
         let set_right = [SetAll(0), AllMachinesStart];
         fixture.check(&[SetAll(180 * SECOND)], &set_right).await;
         fixture.check(&[SetAll(-2 * DAY)], &set_right).await;

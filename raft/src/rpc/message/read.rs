@@ -1,4 +1,6 @@
-//! Messages for reads: a follower's read index request (no body) and leader confirmation.
+//! Messages for reads: read index, leader confirmation and the replicated clock.
+//!
+//! The requests for a read index and for the clock have no body.
 
 use bytes::{BufMut, BytesMut};
 use kelp_state::{LogIndex, NodeId, StampMillis, Term};
@@ -126,5 +128,30 @@ impl Codec for ConfirmReply {
 
     fn capacity(&self) -> usize {
         8 + 1
+    }
+}
+
+/// A voter's replicated clock; `None` if it does not know the time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClockReply(pub(crate) Option<StampMillis>);
+
+impl Codec for ClockReply {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u8(u8::from(self.0.is_some()));
+        if let Some(time) = self.0 {
+            out.put_u64(time.get());
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let is_known = reader.flag("time known")?;
+        let time = is_known
+            .then(|| reader.u64("replicated time"))
+            .transpose()?;
+        Ok(Self(time.map(StampMillis::new)))
+    }
+
+    fn capacity(&self) -> usize {
+        1 + 8
     }
 }

@@ -97,6 +97,12 @@ fn messages_keep_their_bytes() {
         confirms: true,
     };
     golden::check("peer_confirm_reply.bin", &reply.encode());
+    let reply = PeerReply {
+        kind: RaftKind::Clock as u8,
+        wall: WallMillis::new(1_800_000_000_000),
+        body: ClockReply(Some(point.time)).encode(),
+    };
+    golden::check("peer_clock_reply.bin", &reply.encode());
 }
 
 fn confirm() -> ConfirmRequest {
@@ -115,6 +121,13 @@ fn a_confirm_request_survives_the_wire() {
     check_round_trip(&confirm());
     for (round, confirms) in [(0, false), (u64::MAX, true)] {
         check_round_trip(&ConfirmReply { round, confirms });
+    }
+}
+
+#[test]
+fn a_clock_reply_survives_the_wire() {
+    for time in [None, Some(0), Some(u64::MAX)] {
+        check_round_trip(&ClockReply(time.map(StampMillis::new)));
     }
 }
 

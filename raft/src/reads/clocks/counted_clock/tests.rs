@@ -86,7 +86,7 @@ fn it_follows_the_leader_only_as_far_as_the_answer_proves_something() {
         if let Some(own) = own {
             counted.start_at(stamp(own));
         }
-        counted.follow(stamp(shown), within);
+        assert!(counted.follow(stamp(shown), within));
         let now = counted.now(stamp(0));
         assert_eq!(now, Some(stamp(expected)), "{own:?} {shown} {within}");
     }
@@ -95,8 +95,12 @@ fn it_follows_the_leader_only_as_far_as_the_answer_proves_something() {
 /// A suspended process reads the reply only when it resumes.
 #[test]
 fn an_old_reply_is_ignored() {
-    let counted = Machine::started(1).count();
-    counted.follow(stamp(150), 3_000);
+    let machine = Machine::started(1);
+    let counted = machine.count();
+    let asked = counted.boottime_millis();
+    machine.pass(3);
+    counted.start_by_reply(stamp(150), asked);
+    assert!(!counted.follow(stamp(150), 3_000));
     assert_eq!(counted.now(stamp(0)), None);
     counted.start_at(stamp(100));
     counted.follow(stamp(9_000), 3_000);
