@@ -238,8 +238,14 @@ impl Raft {
     /// # Errors
     /// The state cannot be read.
     pub fn clock_notes(&self) -> Result<Vec<Operation>, StateError> {
-        let noted = self.inner.state.view().machine_of(self.inner.links.node)?;
-        Ok(self.inner.time.offset_updates(noted))
+        let written = self.inner.state.view().machine_of(self.inner.links.node)?;
+        let mut notes = self.inner.time.offset_updates(written);
+        // A leader that is cut off has old readings of the wall clocks, and its write would reach the
+        // next leader.
+        let lease = self.inner.links.timing.election_max;
+        let has_majority = || self.status().leader_contact.is_some_and(|age| age < lease);
+        notes.retain(|note| !matches!(note, Operation::SetUnixOffset { .. }) || has_majority());
+        Ok(notes)
     }
 
     /// Transfers leadership to `to`. Returns once this node knows a new leader.

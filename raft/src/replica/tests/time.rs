@@ -5,6 +5,7 @@ use kelp_state::testing::id;
 use kelp_state::{CLOCK_FEATURES, Deadline, Expiry, KnownFeatures};
 
 use super::*;
+use crate::base::timing::Timing;
 use Event::{AllMachinesStart, AllStart, LeaderStarts, Reboot, SetAll, SetOne};
 
 const SECOND: i64 = 1_000;
@@ -309,6 +310,21 @@ async fn wall_clocks_bridge_a_start_of_all_machines() {
             fixture.check(&[SetOne(-DAY)], &[AllMachinesStart]).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_majority_corrects_no_dates() {
+    let mut cluster = Fixture::new(3).await.cluster;
+    let (leader, follower) = cluster.leader_and_follower().await;
+    // One wall clock is wrong at a time, but the leader does not see the first one corrected.
+    cluster.skew(follower, HOUR);
+    sleep(HEARTBEATS).await;
+    cluster.network.isolate(&[leader]);
+    cluster.skew(follower, 0);
+    sleep(Timing::default().election_max).await;
+    cluster.skew(leader, HOUR);
+    assert_eq!(cluster.status(leader).role, Role::Leader);
+    assert_eq!(cluster.raft(leader).clock_notes().unwrap(), []);
 }
 
 #[tokio::test(start_paused = true)]
