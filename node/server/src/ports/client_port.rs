@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::connections::caller::Caller;
+use super::connections::client_timeouts::client_timeout;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, connection, log_panic};
 use super::relay::{self, Service};
@@ -138,7 +139,7 @@ async fn greet_and_serve(
     stop: watch::Receiver<bool>,
 ) -> io::Result<connection::End> {
     let port = Arc::clone(&services.port);
-    let met = tokio::time::timeout(GREETING_TIME_MAX, tls.meet(stream)).await?;
+    let met = client_timeout(Some(GREETING_TIME_MAX), tls.meet(stream)).await?;
     if let Err(error) = &met {
         port.slots.metrics().handshake_failed(PORT, address, error);
     }

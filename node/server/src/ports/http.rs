@@ -11,8 +11,8 @@ use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderName, StatusCode};
 use kelp_client::{BoxStream, Listener};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
+use super::connections::client_timeouts::client_timeout;
 use crate::access::{Access, AccessGate, Peer, PortKind};
 use crate::base::accept::AcceptLoop;
 use crate::base::wrong_port;
@@ -127,7 +127,7 @@ impl HttpPort {
         stream: BoxStream,
         address: SocketAddr,
     ) -> Option<(PortStream, Client)> {
-        let stream = match timeout(HANDSHAKE_TIME_MAX, self.tls.meet(stream)).await {
+        let stream = match client_timeout(Some(HANDSHAKE_TIME_MAX), self.tls.meet(stream)).await {
             Ok(Ok(Accepted::Ready(stream))) => stream,
             Ok(Ok(Accepted::NotTls(stream))) => PortStream::Plain(stream),
             Ok(Err(error)) => {

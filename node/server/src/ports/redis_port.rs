@@ -74,6 +74,7 @@ use tokio::task::JoinSet;
 
 use super::connections::PortContext;
 use super::connections::caller::Caller;
+use super::connections::client_timeouts::client_timeout;
 use super::connections::connection::{End, serve};
 use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
 use super::connections::log_panic;
@@ -392,13 +393,13 @@ async fn meet_and_serve(
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End> {
     let time_max = match slot {
-        _ if !tls.allows_plaintext() => HANDSHAKE_TIME_MAX,
+        _ if !tls.allows_plaintext() => Some(HANDSHAKE_TIME_MAX),
         // A plaintext client may stay idle for long before its first command.
-        Slot::Client(_) => Duration::MAX,
-        Slot::Unauthenticated(_) => context.port.frame_time_max,
+        Slot::Client(_) => None,
+        Slot::Unauthenticated(_) => Some(context.port.frame_time_max),
     };
     let met = tokio::select! {
-        met = tokio::time::timeout(time_max, tls.meet(stream)) => met?,
+        met = client_timeout(time_max, tls.meet(stream)) => met?,
         _ = stop.wait_for(|stopped| *stopped) => return Ok(End::Drained),
     };
     if let Err(error) = &met {

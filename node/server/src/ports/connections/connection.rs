@@ -382,7 +382,7 @@ impl<D: ProtocolSession> Connection<D> {
 
     fn check_times(&mut self) {
         let now = self.port.clock.monotonic();
-        match self.timeouts.overdue(now, self.port.frame_time_max) {
+        match self.timeouts.check(now, self.port.frame_time_max) {
             Some(ExpiredTimeout::Frame) if self.ending.is_none() => {
                 self.session.too_slow(&self.input);
                 self.ending = Some(End::TooSlow);

@@ -20,6 +20,7 @@ use super::{Connection, End, Event, ProtocolSession, Reading};
 use crate::base::accept::asked_to_stop;
 use crate::base::closing;
 use crate::ports::connections::PortContext;
+use crate::ports::connections::client_timeouts::CHECK_GAP_MAX;
 use crate::ports::connections::connection_slots::UnauthenticatedSlot;
 use crate::replica::Replica;
 
@@ -32,6 +33,7 @@ const TICK_PER_CONNECTION: Duration = Duration::from_micros(50);
 
 /// The longest interval, and so the most that a timeout is late.
 const TICK_MAX: Duration = Duration::from_millis(500);
+const _: () = assert!(TICK_MAX.as_millis() < CHECK_GAP_MAX.as_millis());
 
 /// Timeout of a ReadIndex round, which is then retried. Spans several elections.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
