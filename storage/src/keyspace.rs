@@ -147,7 +147,9 @@ struct Shared {
     turns: Turns,
     /// How far writers are ahead of flushes and compactions.
     throttle: Throttle,
+    large_batch_throttle: Throttle,
     flush_forecast: pace::FlushForecast,
+    reserve: pace::Reserve,
     /// The time that [`Keyspace::remove_expired`] was given, in milliseconds.
     expired_by: AtomicU64,
     /// What [`Keyspace::group_keys_by`] was given.
@@ -193,7 +195,9 @@ impl Keyspace {
                 recent: Arc::default(),
                 turns: Turns::default(),
                 throttle: Throttle::default(),
+                large_batch_throttle: Throttle::default(),
                 flush_forecast: pace::FlushForecast::default(),
+                reserve: pace::Reserve::default(),
                 expired_by: AtomicU64::new(0),
                 group_of: OnceLock::new(),
             }),
@@ -439,6 +443,9 @@ impl Keyspace {
         let was_stalled = !before.accept_writes(&shared.limits);
         shared.control.count_stalled(was_stalled, !has_room);
         let stalled = shared.stalls.note(has_room);
+        if has_room {
+            shared.reserve.refill();
+        }
         let has_loans = sources.borrowed_count() > 0;
         drop(sources);
         if !has_loans {

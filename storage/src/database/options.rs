@@ -38,7 +38,8 @@ pub struct DatabaseOptions {
     /// tolerate a slower disk but use more memory. Writes also stall while large batches take the
     /// memory of so many memtables, and at least 32 MiB. Default 4.
     ///
-    /// A tree that is behind with random writes borrows further ones from `block_cache_bytes`.
+    /// A tree that is behind with random writes borrows further ones from `block_cache_bytes`. In
+    /// a stall, a tree or hash keyspace takes another quarter of a memtable of small writes.
     pub memtables_max: usize,
     /// How long a write may stay unflushed. A shorter interval keeps logs shorter but creates more
     /// small tables. Default 60 s.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kelp_seams::Monotonic;
 
-use crate::base::codec::long;
+use crate::base::codec::{index, long};
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 
 /// The used share of a limit, in thousandths.
@@ -194,6 +194,28 @@ impl FlushForecast {
     }
 }
 
+/// Memory for small writes while the memtables are full. Pacing cannot keep large batches from
+/// filling them: several may come at once, and one may be larger than all memtables.
+#[derive(Debug, Default)]
+pub(crate) struct Reserve {
+    used_bytes: AtomicU64,
+}
+
+impl Reserve {
+    /// Takes `bytes` if they fit into `bytes_max`, and returns how many were free before.
+    pub(crate) fn take(&self, bytes: usize, bytes_max: usize) -> Option<usize> {
+        let add = |used: u64| Some(used + long(bytes)).filter(|used| *used <= long(bytes_max));
+        let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
+        let used = self.used_bytes.fetch_update(set, get, add).ok()?;
+        Some(bytes_max - index(used))
+    }
+
+    /// The stall has ended, and what was taken counts like any other write.
+    pub(crate) fn refill(&self) {
+        self.used_bytes.store(0, Ordering::Relaxed);
+    }
+}
+
 /// How long `bytes` take at a rate limit. A limit of 0 counts as 1.
 pub(crate) fn time_at_rate(bytes: u64, bytes_per_second: u64) -> Duration {
     let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(bytes_per_second.max(1));
@@ -215,7 +237,7 @@ pub(crate) struct Throttle {
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// Caps each pause and the accumulated delay, so a wrong forecast does not hold up later writes.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Smaller samples measure sync latency, not throughput.
 const MEASURED_BYTES_MIN: u64 = 1 << 20;

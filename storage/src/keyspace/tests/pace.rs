@@ -192,3 +192,101 @@ fn small_tables_of_one_flush_do_not_stop_writers() {
     assert!(fixture.has_room());
     assert_eq!(fixture.metrics().stalls, 0);
 }
+
+const STORE_KINDS: [KeyspaceKind; 2] = [KeyspaceKind::Tree, KeyspaceKind::Hash];
+const STORE_MEMTABLE_BYTES: usize = 1 << 20;
+const LARGE_BYTES: usize = STORE_MEMTABLE_BYTES * 2 / 3;
+const SMALL_BYTES: usize = 8 << 10;
+
+/// A keyspace whose running flush ends in a minute. No job runs unless the test steps it.
+fn in_long_flush(kind: KeyspaceKind) -> Fixture {
+    let options = DatabaseOptions {
+        memtable_bytes: STORE_MEMTABLE_BYTES,
+        memtables_max: 4,
+        wal_file_bytes: 32 << 20,
+        wal_bytes_max: 1 << 30,
+        ..DatabaseOptions::for_tests()
+    };
+    let fixture = Fixture::with(options, kind.into());
+    let forecast = fixture.flush_forecast();
+    forecast.update(1, 61, Duration::from_secs(1));
+    fixture
+}
+
+/// Writes a value of `bytes`. Returns how long that took, or `None` if it stalled until a flush.
+fn time_of(fixture: &Fixture, bytes: usize) -> Option<Duration> {
+    let (begun, mut has_stalled) = (now(fixture), false);
+    let key = fixture.memtable_usage().entries.to_be_bytes().to_vec();
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| fixture.put_one(key, vec![7; bytes]));
+        while !writer.is_finished() {
+            if fixture.keyspace.shared.stalls.is_awaited() {
+                has_stalled = true;
+                step_job(fixture);
+            } else {
+                thread::yield_now();
+            }
+        }
+    });
+    (!has_stalled).then(|| now(fixture).saturating_duration_since(begun))
+}
+
+fn fill_with_large_batches(fixture: &Fixture) {
+    while fixture.has_room() {
+        time_of(fixture, LARGE_BYTES).unwrap();
+    }
+}
+
+#[test]
+fn small_writes_do_not_queue_behind_the_delay_of_a_large_batch() {
+    for kind in STORE_KINDS {
+        let fixture = in_long_flush(kind);
+        let begun = now(&fixture);
+        let own = time_of(&fixture, LARGE_BYTES).unwrap();
+        assert!(own > Duration::from_secs(5), "{own:?}");
+        // The pause of a small write that came at the start of that one.
+        let throttle = &fixture.keyspace.shared.throttle;
+        assert_eq!(throttle.add(Duration::ZERO, begun, own), None);
+    }
+}
+
+#[test]
+fn a_small_write_pauses_briefly_in_the_last_free_bytes() {
+    for kind in STORE_KINDS {
+        let fixture = in_long_flush(kind);
+        let mut longest = Duration::ZERO;
+        while fixture.has_room() {
+            longest = longest.max(time_of(&fixture, SMALL_BYTES).unwrap());
+        }
+        assert_eq!(longest, Duration::from_millis(250));
+    }
+}
+
+#[test]
+fn small_writes_go_on_within_a_reserve_in_each_stall() {
+    for kind in STORE_KINDS {
+        let fixture = in_long_flush(kind);
+        for _ in 0..2 {
+            fill_with_large_batches(&fixture);
+            let pauses = std::iter::from_fn(|| time_of(&fixture, SMALL_BYTES));
+            let pauses: Vec<_> = pauses.take(100).collect();
+            assert_eq!(pauses.len(), 31, "a quarter of a memtable");
+            assert!(pauses.iter().all(|pause| pause.as_millis() <= 250));
+        }
+    }
+}
+
+#[test]
+fn the_reserve_is_not_for_large_writes_or_those_that_may_not_wait() {
+    let fixture = in_long_flush(KeyspaceKind::Tree);
+    fill_with_large_batches(&fixture);
+    let mut batch = WriteBatch::new();
+    batch.put("key", "value");
+    let options = WriteOptions {
+        durability: Durability::Os,
+        no_stall: true,
+    };
+    let outcome = fixture.write_with(batch, options);
+    assert!(matches!(outcome, Err(StorageError::Stalled)));
+    assert_eq!(time_of(&fixture, VALUE_BYTES), None);
+}

@@ -5,16 +5,23 @@ use std::time::Duration;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::base::event::{self, Event};
+use crate::base::kind::KeyspaceKind;
 use crate::base::sync::mpsc;
 use crate::entries::batch::{Operations, WriteBatch};
 use crate::entries::memtable::Memtable;
 use crate::keyspace::flush_control::Stall;
-use crate::keyspace::pace::FlushForecast;
+use crate::keyspace::pace::{FlushForecast, PAUSE_MAX};
 use crate::keyspace::{Keyspace, Sources};
 use crate::log::wal::group_commit::GroupCommit;
 
 /// The delay is worked out about so often in a memtable: after each 4 KiB by default.
 const PACE_STEPS: usize = 8_192;
+
+/// A write is small if a memtable holds so many of them: up to 512 KiB by default.
+const SMALL_WRITES_PER_MEMTABLE: usize = 64;
+
+/// The reserve for small writes is this part of a memtable.
+const RESERVE_DIVISOR: usize = 4;
 
 impl Keyspace {
     /// How long the writer of `batch` should pause, so that flushes and compactions keep up without a
@@ -43,6 +50,9 @@ impl Keyspace {
         batch: &impl Operations,
     ) -> Result<(), StorageError> {
         if !self.is_within_limits(sources) && !self.has_room() {
+            if may_wait(options) && self.pace_in_reserve(log, Memtable::bytes_of(batch)) {
+                return Ok(());
+            }
             let stall = sources.stall(&self.shared.limits);
             return self.wait_in_stall(log, stall, options, batch.only_deletes());
         }
@@ -53,7 +63,8 @@ impl Keyspace {
         let before = sources.active().bytes();
         let steps = ((before + Memtable::bytes_of(batch)) >> step_bits) - (before >> step_bits);
         if steps > 0 && may_wait(options) {
-            self.pace(log, self.delay_in(sources, steps << step_bits));
+            let bytes = steps << step_bits;
+            self.pace(log, self.delay_in(sources, bytes), bytes);
         }
         Ok(())
     }
@@ -73,17 +84,43 @@ impl Keyspace {
             .max(control.tables().delay(bytes, sources.level_0(limits)))
     }
 
-    fn pace(&self, log: &GroupCommit, delay: Duration) {
-        if !delay.is_zero()
-            && let Some(pause) =
-                self.shared
-                    .throttle
-                    .add(delay, log.now(), self.flush_forecast().pause_max())
-        {
+    fn is_small(&self, bytes: usize) -> bool {
+        bytes <= self.shared.limits.memtable_bytes / SMALL_WRITES_PER_MEMTABLE
+    }
+
+    /// A flush of a tree or hash keyspace may take seconds, and so may the delay of a large batch.
+    /// Small writes do not queue behind that.
+    fn pace(&self, log: &GroupCommit, delay: Duration, bytes: usize) {
+        if delay.is_zero() {
+            return;
+        }
+        let shared = &self.shared;
+        let (throttle, delay) = if shared.kind == KeyspaceKind::Lsm || self.is_small(bytes) {
+            (&shared.throttle, delay.min(PAUSE_MAX))
+        } else {
+            (&shared.large_batch_throttle, delay)
+        };
+        if let Some(pause) = throttle.add(delay, log.now(), self.flush_forecast().pause_max()) {
             log.pause(pause);
             let counters = self.shared.control.counters();
             counters.count_wait(Stall::Paced, pause);
         }
+    }
+
+    /// Lets a small write pass the full memtables of a tree or hash keyspace. Returns false if it
+    /// must wait.
+    #[cold]
+    fn pace_in_reserve(&self, log: &GroupCommit, bytes: usize) -> bool {
+        let (shared, control) = (&self.shared, &self.shared.control);
+        let may_pass = shared.kind != KeyspaceKind::Lsm
+            && self.is_small(bytes)
+            && !(control.budget().is_exhausted() || control.is_full() || log.is_short_of_space());
+        let reserve_bytes = shared.limits.memtable_bytes / RESERVE_DIVISOR;
+        if may_pass && let Some(free_bytes) = shared.reserve.take(bytes, reserve_bytes) {
+            self.pace(log, self.flush_forecast().delay(bytes, free_bytes), bytes);
+            return true;
+        }
+        false
     }
 
     /// On a full disk a stall may never end, so puts are refused, while deletes proceed because they
