@@ -1,8 +1,8 @@
 //! Returns the pages of large blocks to the system when they are freed.
 //!
-//! mimalloc reuses a block that another thread has freed only after its own thread has allocated a
-//! hundred more. A reply is allocated by the thread that reads it and freed by the one that sends
-//! it, so each reading thread would keep up to a hundred replies resident (docs/adr/0040).
+//! mimalloc keeps free pages resident for at least four seconds, and has no thread of its own to
+//! return them. After a burst of large replies, they would count against the node's ceiling although
+//! nothing uses them (docs/adr/0040).
 
 mod mimalloc;
 mod system;
