@@ -93,3 +93,13 @@ fn an_upload_needs_the_replies_of_s3() {
         }
     }
 }
+
+#[test]
+fn an_etag_that_xml_cannot_hold_is_refused_without_a_request() {
+    let finish = Change::FinishUpload("u".to_owned(), vec!["e".to_owned(), "\u{1}".to_owned()]);
+    let (put, requests) = with_replies(&[], |store| now(store.change("t", finish)));
+    let error = put.unwrap_err();
+    assert!(matches!(error, RepositoryError::Refused(_)), "{error}");
+    assert!(error.to_string().contains("ETag of a part"), "{error}");
+    assert_eq!(requests, []);
+}
