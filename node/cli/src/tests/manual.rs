@@ -1,8 +1,9 @@
-//! Compares the manual with the code: commands, flags, defaults, ports, metrics and limits.
+//! Compares the manual with the code: commands, flags, defaults, ports, metrics, limits and versions.
 
 use kelp_seams::SeededRng;
 use kelp_server::config::OPTIONS;
 use kelp_server::observe::metrics;
+use kelp_server::replica::features::KNOWN_FEATURES;
 
 use crate::command;
 use crate::dev::cluster::{BASE_PORT, RESP_PORT};
@@ -27,6 +28,7 @@ const MONITORING: &str = concat!(
     include_str!("../../../../docs/operations/logs.md"),
 );
 const REDIS: &str = include_str!("../../../../docs/redis/clients.md");
+const UPGRADES: &str = include_str!("../../../../docs/operations/upgrades.md");
 const USERS: &str = include_str!("../../../../docs/operations/users.md");
 
 fn words(page: &str) -> impl Iterator<Item = &str> {
@@ -148,4 +150,18 @@ fn each_limit_stands_once_and_is_that_of_the_code() {
             "{item}"
         );
     }
+}
+
+#[test]
+fn the_tables_of_releases_and_features_end_with_those_of_the_code() {
+    let last_row = |head: &str| {
+        let (_, table) = UPGRADES.split_once(head).unwrap();
+        let row = table.lines().take_while(|line| !line.is_empty()).last();
+        row.unwrap().split('|').map(str::trim).collect::<Vec<_>>()
+    };
+    let newest = KNOWN_FEATURES.newest.to_string();
+    let expected = [env!("CARGO_PKG_VERSION"), &newest];
+    let (release, feature) = (last_row("\n| Release |"), last_row("\n| Version |"));
+    assert_eq!([release[1], release[3]], expected);
+    assert_eq!([feature[2], feature[1]], expected);
 }
