@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kelp_client::{Client, ClientBuilder};
+use kelp_seams::SeededRng;
 use tokio::task::JoinHandle;
 
 use super::*;
@@ -31,8 +32,10 @@ impl Load {
             while !stopped.load(Ordering::Relaxed) {
                 let count = counted.load(Ordering::Relaxed) + 1;
                 assert_eq!(lasting.increment("count", 1).await.unwrap().value, count);
+                // With one seed, each client begins at the same position in the list.
                 endpoints.rotate_left(1);
-                let brief = builder(&endpoints, &tls).build().unwrap();
+                let brief = builder(&endpoints, &tls).rng(Arc::new(SeededRng::new(1)));
+                let brief = brief.build().unwrap();
                 assert!(brief.get("count").await.unwrap().is_some());
                 counted.store(count, Ordering::Relaxed);
             }
@@ -95,7 +98,7 @@ fn the_certificates_of_nodes_and_a_client_and_then_the_ca_expire_without_a_faile
 
     nodes.refuses("certs distrust first/ca.crt", "only CA");
     nodes.kelp("certs init --ca-dir second --beside n1/ca.crt");
-    nodes.kelp("certs trust second/ca.crt");
+    nodes.trust("second/ca.crt");
     let second = Authority::open(&nodes.files.path("second")).unwrap();
     nodes
         .files
@@ -141,7 +144,7 @@ fn nodes_renew_their_own_certificates_after_sixty_days_without_a_failed_request(
     let load = Load::start(&nodes, "app");
     nodes.refuses("certs renew --node 3", "node 2: its CA is not usable");
     nodes.wait_for_metric(2, "kelp_node_tls_renewals_total{result=\"failed\"} 1");
-    nodes.kelp("certs trust signer/ca.crt");
+    nodes.trust("signer/ca.crt");
 
     let key = |nodes: &Certified| fs::read(nodes.files.path("n1/node.key")).unwrap();
     for day in [60, 120] {
