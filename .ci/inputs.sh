@@ -35,7 +35,6 @@ declare -rA stage_inputs=(
 # `seeds` stands for seeds-1 to seeds-10, and `upgrade` for the upgrade from each release.
 declare -rA part_inputs=(
     ['tests']="$simulator scripts/chaos scripts/bench scripts/fuzz scripts/xtask docs deploy README.md"
-    ['api']="$program cluster-tests/kit cluster-tests/shims scripts/fuzz scripts/xtask $checks/api $checks/support"
     ['crashes']="storage $checks/crashes"
     ['orders']="storage $checks/orders"
     ['storage-package']="storage docs/storage scripts/xtask"

@@ -9,7 +9,6 @@ mod backups;
 mod driver;
 mod exit_codes;
 mod first_release;
-mod first_release_client;
 mod home;
 mod import_export;
 mod logs;

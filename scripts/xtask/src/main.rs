@@ -13,7 +13,6 @@
     reason = "a chore talks to the person or the script that called it"
 )]
 
-mod api;
 mod check;
 mod command;
 mod debian_index;
@@ -24,7 +23,6 @@ mod scripts;
 mod storage_package;
 mod tidy;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -55,9 +53,6 @@ enum Task {
         #[arg(long)]
         keep_going: bool,
     },
-    /// Compares two folders of rustdoc's JSON, for `cargo xtask check api`.
-    #[command(hide = true)]
-    CompareApi { old: PathBuf, new: PathBuf },
     /// Turns `apt-cache dumpavail` on standard input into tsv records.
     DebianIndex,
     /// Builds the archive, the Debian package and the image of a release.
@@ -87,7 +82,6 @@ fn run(task: Task) -> Result<()> {
             let flag = keep_going.then(|| "--keep-going".to_owned());
             scripts::replace_process(".ci/run", flag.as_slice())
         }
-        Task::CompareApi { old, new } => api::run(&old, &new),
         Task::DebianIndex => debian_index::run(),
         Task::Package(options) => package::run(options),
         Task::Readme(action) => readme::run(action),

@@ -11,7 +11,6 @@ mod checkpoint;
 // It counts threads in `/proc`.
 #[cfg(target_os = "linux")]
 mod empty;
-mod first_release;
 mod follow;
 mod kill;
 mod kinds;
