@@ -24,7 +24,7 @@ use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, PARTS_FEATURES, Reply, Request,
+    Class, Deadline, EXACT_FEATURES, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request,
     Result, Store,
 };
 
@@ -102,7 +102,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: PARTS_FEATURES,
+            features: EXACT_FEATURES,
             user_id: 0,
             database,
             version: RespVersion::V2,

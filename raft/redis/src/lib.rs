@@ -123,3 +123,6 @@ pub const COSTS_FEATURES: u32 = 19;
 
 /// The feature version in which RESTORE divides the groups of a stream, and ZSCAN a small tree.
 pub const PARTS_FEATURES: u32 = 20;
+
+/// The first feature version of release 0.5.0. It replaces wrong replies by right ones or by errors.
+pub const EXACT_FEATURES: u32 = 22;
