@@ -12,7 +12,7 @@ export type Data<Buffers extends boolean> = Buffers extends true ? Buffer : stri
 export interface Entry<T = string> {
   /** Without the connection's `keyPrefix`. */
   key: T;
-  /** Null unless the key holds a string. */
+  /** Null unless the key holds a string. A range or a watch omits the value of a very long one. */
   value: T | null;
   /** The revision of the last write. `get` returns 0n for an absent key. */
   revision: bigint;
@@ -85,7 +85,7 @@ export class Kelp<Buffers extends boolean = false> {
   set(key: Key, value: Word, options?: SetOptions): Promise<bigint | null>;
   /** Returns false if the key is absent or does not have `ifRevision`. */
   delete(key: Key, options?: DeleteOptions): Promise<boolean>;
-  /** Executes a write or a script once, and returns the server's reply. */
+  /** Executes a write or a script once, and returns the server's reply. An integer from 2^53 on needs `stringNumbers`. */
   once(command: string, ...args: OnceArguments): Promise<unknown>;
   /** Iterates over keys in order. */
   range(options?: RangeOptions): Range<Data<Buffers>>;
@@ -104,18 +104,18 @@ export interface Range<T = string> extends AsyncIterable<Entry<T>> {
 }
 
 /** Changes in order. A loop waits on a connection of its own. A later loop continues where it ended. */
-export interface Watch<T = string> extends AsyncIterable<Entry<T>> {
+export interface Watch<T = string> extends AsyncIterable<Entry<T>>, AsyncDisposable {
   /**
    * All changes up to this revision were returned. Pass it as `after` to resume.
    * Keys that were written together share a revision, so that of a change could skip some.
    */
   readonly revision: bigint;
-  /** Ends the loop, also while it waits. */
+  /** Ends the loop, also while it waits. So does the end of the scope of `await using`. */
   close(): void;
 }
 
-/** A lock that was taken. */
-export interface Lock {
+/** A lock that was taken. With `await using`, the end of the scope releases it. */
+export interface Lock extends AsyncDisposable {
   /** The fencing token. It is above that of every earlier holder, and renewals keep it. */
   readonly token: bigint;
   /** Whether the lock is neither released nor known to be lost. Sends no command. */
@@ -124,7 +124,10 @@ export interface Lock {
   readonly signal: AbortSignal;
   /** Throws `LockLostError` unless the lock is `held`. */
   check(): void;
-  /** Executes a command once if the lock is held at that time, or throws `LockLostError`. */
+  /**
+   * Executes a command once if the lock is held at that time, or throws `LockLostError`.
+   * The sum of a counter is a bigint from 2^53 on.
+   */
   once(command: string, ...args: OnceArguments): Promise<unknown>;
   /** Starts the TTL again, or throws `LockLostError`. */
   renew(): Promise<void>;

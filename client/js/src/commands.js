@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import { Command } from "ioredis";
 import * as check from "./arguments.js";
-import { call } from "./connection.js";
+import { call, nodeOptions } from "./connection.js";
 import { KelpError, OutcomeUnknownError, UnavailableError } from "./errors.js";
 
 /** @import { Cluster, Redis } from "ioredis" */
@@ -75,6 +75,32 @@ export class Commands {
   }
 
   /**
+   * Like `write`, for any command. It refuses a reply that ioredis may have rounded.
+   * @param {string | Buffer} key
+   * @param {Words} words
+   * @param {string} id
+   * @returns {Promise<unknown>}
+   */
+  async once(key, words, id = randomUUID()) {
+    const reply = await this.write(key, words, id);
+    // The large numbers of sorted sets are scores, which a double holds exactly.
+    if (/^(z|geo)/.test(String(words[0])) || !hasUnsafeInteger(reply)) return this.decode(reply);
+    throw new KelpError(
+      `write ${id} was executed, but ioredis rounds its integer of 2^53 or more; ` +
+        "repeat it with that id on a connection with { stringNumbers: true }",
+    );
+  }
+
+  /**
+   * An integer that a number cannot hold.
+   * @param {string} digits
+   * @returns {bigint | string}
+   */
+  integer(digits) {
+    return nodeOptions(this.redis).stringNumbers ? digits : BigInt(digits);
+  }
+
+  /**
    * @param {Buffer} key
    * @returns {Promise<RawEntry>}
    */
@@ -142,4 +168,14 @@ export class Commands {
     if (!isUtf8(reply)) throw new KelpError(`${subject} is not UTF-8; use new Kelp(redis, { buffers: true })`);
     return reply.toString();
   }
+}
+
+/**
+ * @param {unknown} reply
+ * @returns {boolean}
+ */
+function hasUnsafeInteger(reply) {
+  if (typeof reply === "number") return Number.isInteger(reply) && !Number.isSafeInteger(reply);
+  const isNested = typeof reply === "object" && reply !== null && !Buffer.isBuffer(reply);
+  return isNested && Object.values(reply).some(hasUnsafeInteger);
 }

@@ -20,11 +20,14 @@ const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 200;
 // Longer than the wait of a watch.
 const SLOW_ATTEMPT_MS = 2000;
+// A sentinel may wait this long for the choice of another node.
+const SPARE_TIMEOUT_MS_MIN = 1000;
 
 const ERRORS_BY_CODE = new Map([
   ["TRIMMED", errors.HistoryTrimmedError],
   ["NOSNAPSHOT", errors.SnapshotLostError],
   ["LOCKLOST", errors.LockLostError],
+  ["INEXACT", errors.KelpError],
 ]);
 
 /** @type {WeakMap<Redis | Cluster, Set<(error: Error) => void>>} */
@@ -61,6 +64,32 @@ export async function call(redis, request) {
         throw new errors.UnavailableError(message, { cause });
       }
     }
+  }
+}
+
+/**
+ * Like `call`. Without a reply after `slowMs`, it also asks on another connection that leaves a silent node that soon.
+ * @param {Redis | Cluster} redis
+ * @param {Required<Request>} request
+ * @param {number} slowMs
+ * @returns {Promise<unknown>}
+ */
+export async function callWithSpare(redis, request, slowMs) {
+  const done = new AbortController();
+  const signal = AbortSignal.any([request.signal, done.signal]);
+  const ms = Math.max(slowMs, SPARE_TIMEOUT_MS_MIN);
+  const connect = duplicator(redis, { connectTimeout: ms, socketTimeout: ms, sentinelCommandTimeout: ms });
+  const usual = call(redis, { ...request, signal });
+  const askSpare = async () => {
+    await sleep(slowMs, undefined, { signal });
+    const spare = connect();
+    return call(spare, { ...request, signal }).finally(() => spare.disconnect());
+  };
+  try {
+    // The spare may lack a login that was sent as a command, so its errors do not count.
+    return await Promise.race([usual, askSpare().catch(() => usual)]);
+  } finally {
+    done.abort();
   }
 }
 
@@ -136,18 +165,22 @@ function attemptsOf(redis) {
 /**
  * Returns a function that opens another connection to the database that is selected now.
  * @param {Redis | Cluster} redis
+ * @param {Pick<RedisOptions, "connectTimeout" | "socketTimeout" | "sentinelCommandTimeout">} timeouts
  * @returns {() => Redis | Cluster}
  */
-export function duplicator(redis) {
+export function duplicator(redis, timeouts = {}) {
+  // The failures of a connection also fail its commands.
+  const ignore = () => {};
   if (!("nodes" in redis)) {
     const db = redis.condition?.select ?? redis.options.db;
-    return () => redis.duplicate({ db });
+    return () => redis.duplicate({ db, ...timeouts }).on("error", ignore);
   }
   // The nodes that the client was started with may be down by now, and ioredis forgets a node while it is down.
   return () => {
     const nodes = redis.nodes().map(({ options: { host, port } }) => ({ host, port }));
     // The ready check of a cluster has no timeout, and no command is sent before its reply.
-    return redis.duplicate([...redis["startupNodes"], ...nodes], { enableReadyCheck: false });
+    const options = { enableReadyCheck: false, redisOptions: { ...nodeOptions(redis), ...timeouts } };
+    return redis.duplicate([...redis["startupNodes"], ...nodes], options).on("error", ignore);
   };
 }
 

@@ -54,7 +54,7 @@ export class Kelp {
    */
   async once(command, ...args) {
     const { key, words, id } = this.#commands.parse(command, args);
-    return this.#commands.decode(await this.#commands.write(key, words, id));
+    return this.#commands.once(key, words, id);
   }
 
   /** @type {api.Kelp<Buffers>["range"]} */

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as check from "./arguments.js";
 import { now } from "./clock.js";
-import { pauseMs } from "./connection.js";
+import { callWithSpare, pauseMs } from "./connection.js";
 import { LockLostError, LockTimeoutError } from "./errors.js";
 
 /** @import * as api from "../api.js" */
@@ -16,6 +16,9 @@ import { LockLostError, LockTimeoutError } from "./errors.js";
 
 // A renewal may then fail once, or wait for an election.
 const RENEWALS_PER_TTL = 3;
+// A renewal without a reply tries another connection after this part of the TTL. So a frozen node costs a few tenths
+// of the TTL, whatever the timeouts of the connection are.
+const ATTEMPTS_PER_TTL = 10;
 // A shorter TTL would end during a write. The longest fits a timer.
 const TTL_MS_MIN = 10;
 const TTL_MS_MAX = 7 * 24 * 3_600_000;
@@ -24,10 +27,28 @@ const LATE_GRANTS_MAX = 3;
 // A lost lock expires by itself, so its release does not wait for the end of an outage.
 const CLEANUP_MS = 1000;
 
+// Lua rounds integers from 2^53 on. So the sum of a counter is read again, and returned as digits.
 const IF_HELD = `if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
   return redis.error_reply('LOCKLOST its key has expired or was changed')
 end
-return redis.pcall(unpack(ARGV, 2))`;
+local function is_exact(reply)
+  if type(reply) ~= 'table' then return type(reply) ~= 'number' or math.abs(reply) < 2^53 end
+  for _, item in ipairs(reply) do
+    if not is_exact(item) then return false end
+  end
+  return true
+end
+local reply, name = redis.pcall(unpack(ARGV, 2)), ARGV[2]:upper()
+if is_exact(reply) then return reply end
+if name == 'HINCRBY' then
+  reply = redis.pcall('HGET', ARGV[3], ARGV[4])
+elseif name == 'INCR' or name == 'DECR' or name == 'INCRBY' or name == 'DECRBY' then
+  reply = redis.pcall('KELP.GET', ARGV[3])[1]
+end
+if type(reply) == 'string' then return reply end
+return redis.error_reply('INEXACT the command was executed, but a lock cannot return its ' ..
+  'integer of 2^53 or more; read the key')`;
+const COUNTER = /^((in|de)cr(by)?|hincrby)$/;
 
 /** Invariant: a lock that is lost stays lost. */
 export class Lock {
@@ -41,6 +62,8 @@ export class Lock {
   #end = 0;
   #loss = new AbortController();
   #isReleased = false;
+  /** Aborts when the release has ended. Renewals continue until then, because it may wait for a frozen node. */
+  #ending = new AbortController();
   /** @type {NodeJS.Timeout[]} */
   #timers = [];
 
@@ -107,7 +130,10 @@ export class Lock {
     // A repetition must get the reply of its first attempt, also after a loss.
     if (id === undefined) this.check();
     try {
-      return this.#commands.decode(await this.#commands.write(this.#key, this.#ifHeld(words), id));
+      const reply = await this.#commands.write(this.#key, this.#ifHeld(words), id);
+      return Buffer.isBuffer(reply) && COUNTER.test(String(words[0]))
+        ? this.#commands.integer(String(reply))
+        : this.#commands.decode(reply);
     } catch (error) {
       if (!(error instanceof LockLostError)) throw error;
       if (!this.#isReleased) this.#lose(error.message);
@@ -118,21 +144,14 @@ export class Lock {
   /** @returns {Promise<void>} */
   async renew() {
     this.check();
-    const end = await this.#extend(this.#msLeft()).catch((/** @type {Error} */ error) => {
-      // A renewal that was overtaken by the release finds no key, which is no loss.
-      if (!this.#isReleased) this.#lose(`a renewal failed: ${error.message}`);
-      throw this.#error();
-    });
+    await this.#attemptRenewal();
     this.check();
-    this.#end = Math.max(this.#end, end);
-    this.#schedule();
   }
 
   /** @returns {Promise<void>} */
   async release() {
     const [wasHeld, wasReleased] = [this.held, this.#isReleased];
     this.#isReleased = true;
-    this.#timers.forEach(clearTimeout);
     const words = this.#ifHeld(["DEL", this.#key]);
     try {
       if (wasHeld) await this.#commands.write(this.#key, words);
@@ -140,8 +159,29 @@ export class Lock {
     } catch (error) {
       if (error instanceof LockLostError) this.#lose(error.message);
       else if (wasHeld) throw error;
+    } finally {
+      this.#ending.abort();
+      this.#timers.forEach(clearTimeout);
     }
     this.signal.throwIfAborted();
+  }
+
+  /** @returns {Promise<void>} */
+  [Symbol.asyncDispose]() {
+    return this.release();
+  }
+
+  /** @returns {Promise<void>} */
+  async #attemptRenewal() {
+    try {
+      const end = await this.#extend(this.#msLeft());
+      if (this.#msLeft() <= 0 || this.signal.aborted || this.#ending.signal.aborted) return;
+      this.#end = Math.max(this.#end, end);
+      this.#schedule();
+    } catch (error) {
+      // A renewal that was overtaken by the release finds no key, which is no loss.
+      if (!this.#isReleased) this.#lose(`a renewal failed: ${/** @type {Error} */ (error).message}`);
+    }
   }
 
   /** @returns {Promise<boolean>} */
@@ -175,7 +215,9 @@ export class Lock {
    */
   async #extend(withinMs) {
     const end = now() + this.#ttlMs;
-    await this.#commands.call(this.#key, this.#ifHeld(["PEXPIRE", this.#key, this.#ttlMs]), withinMs);
+    const words = this.#ifHeld(["PEXPIRE", this.#key, this.#ttlMs]);
+    const request = { key: this.#key, words, withinMs, signal: this.#ending.signal };
+    await callWithSpare(this.#commands.redis, request, Math.ceil(this.#ttlMs / ATTEMPTS_PER_TTL));
     return end;
   }
 
@@ -183,8 +225,7 @@ export class Lock {
   #schedule() {
     this.#timers.forEach(clearTimeout);
     this.#timers = [setTimeout(() => this.#expire(), Math.max(1, this.#msLeft())).unref()];
-    // `renew` has reported the loss.
-    const renew = () => this.renew().catch(() => {});
+    const renew = () => (this.#msLeft() > 0 ? this.#attemptRenewal() : this.#expire());
     if (this.#keepAlive) this.#timers.push(setTimeout(renew, Math.max(1, this.#msToRenewal())).unref());
   }
 

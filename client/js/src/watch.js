@@ -63,6 +63,11 @@ export class Watch {
     this.#closing.abort();
   }
 
+  /** @returns {Promise<void>} */
+  async [Symbol.asyncDispose]() {
+    this.close();
+  }
+
   /** @returns {AsyncGenerator<api.Entry<T>, void>} */
   async *[Symbol.asyncIterator]() {
     this.#signal?.throwIfAborted();
@@ -71,8 +76,6 @@ export class Watch {
     if (this.#isIterating) throw new KelpError("another loop is reading this watch");
     this.#isIterating = true;
     const redis = this.#connect();
-    // The failures of a connection also fail its commands.
-    redis.on("error", () => {});
     const close = () => this.close();
     const disconnect = () => redis.disconnect();
     this.#signal?.addEventListener("abort", close);

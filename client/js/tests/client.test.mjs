@@ -237,6 +237,44 @@ test("a lock outlives its TTL with one token", async () => {
   ok((await kelp.withLock(key, { waitMs: 0 }, (successor) => successor.token)) > token);
 });
 
+test("await using releases a lock and closes a watch", async () => {
+  let changes;
+  await rejects(async () => {
+    await using lock = await kelp.lock(key);
+    await using watch = await kelp.watch(`${key}other`);
+    changes = collect(watch);
+    ok(lock.held);
+    throw new SyntaxError();
+  }, SyntaxError);
+  deepEqual([await other.exists(key), await changes], [0, []]);
+});
+
+test("large integers are exact or an error", async () => {
+  const large = 2n ** 60n + 1n;
+  await using lock = await kelp.lock(`${key}lock`);
+  equal(await lock.once("INCRBY", key, large), large);
+  equal(await lock.once("HINCRBY", `${key}hash`, "field", -large), -large);
+  await rejects(lock.once("BITFIELD", `${key}bits`, "INCRBY", "i64", 0, large), /was executed/);
+  await rejects(kelp.once("INCR", key, { id: key }), /was executed.*stringNumbers/);
+  const digits = new Kelp(open(plain({ stringNumbers: true })));
+  equal(await digits.once("INCR", key, { id: key }), String(large + 1n));
+  equal(await digits.withLock(`${key}other`, {}, (own) => own.once("DECR", key)), String(large));
+});
+
+test("a very long string is listed and watched without its value", async () => {
+  const watch = await kelp.watch(key);
+  await other.setbit(key, 200_000_000, 1);
+  const [entry] = await collect(kelp.range({ prefix: key }));
+  deepEqual([entry.value, entry.type, await collect(watch, 1)], [null, "string", [entry]]);
+  await other.del(key);
+});
+
+test("a lock is renewed while its connection is blocked", async () => {
+  await using lock = await new Kelp(other).lock(key, { ttlMs: 3000 });
+  await other.blpop(`${key}empty`, 3.2);
+  ok(lock.held);
+});
+
 test("each use of a lost lock throws", async () => {
   for (const [name, ...args] of [["renew"], ["release"], ["once", "DEL", key]]) {
     const [lock, warning] = [await kelp.lock(key), once(process, "warning")];

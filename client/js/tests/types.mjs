@@ -7,6 +7,9 @@ export async function use() {
   for await (const entry of text.range({ prefix: "a" })) entry.key.toUpperCase();
   for await (const change of await binary.watch("a", { after: 1n })) change.value?.readUInt8();
   await text.once("INCRBY", "a", 2, { id: "b" }).catch((error) => error instanceof OutcomeUnknownError && error.id);
+  await using lock = await text.lock("a");
+  await using watch = await text.watch("a", { after: lock.token });
+  watch.close();
   // @ts-expect-error A value may be null.
   (await text.get("a")).value.trim();
   // @ts-expect-error The option is ifRevision.

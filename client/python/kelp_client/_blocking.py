@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import threading
 import time
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Generic, cast
 
 import redis
 from redis.client import NEVER_DECODE
 
-from ._commands import Commands, Result, Send, Steps
-from ._errors import CLIENT_ERRORS, LockLostError
+from ._commands import Commands, Result, Send, Steps, node_of, sentinel_of
+from ._errors import CLIENT_ERRORS
 from ._lock import LockState
 from ._range import RangeState, range_words
 from ._values import Data, Entry, Key, Seconds, Word
@@ -127,9 +126,18 @@ class Kelp(Generic[Data]):
     def _perform(self, step: Send | float) -> Any:
         if not isinstance(step, Send):
             return time.sleep(step)
+        if sentinel := sentinel_of(self._client, step):
+            pool = self._client.connection_pool
+            connection = pool.connection_class(**pool.connection_kwargs)
+            try:
+                connection.connect_to(sentinel.discover_master(pool.service_name))
+                connection.send_command(*step.words)
+                return connection.read_response(disable_decoding=True)
+            finally:
+                connection.disconnect()
         options = {NEVER_DECODE: True}
         if self._is_cluster:
-            options["target_nodes"] = self._client.get_node_from_key(step.key)
+            options["target_nodes"] = node_of(self._client, step)
         return self._client.execute_command(*step.words, **options)
 
 
@@ -203,15 +211,19 @@ class Lock(LockState):
         return self
 
     def __exit__(self, kind: object, raised: BaseException | None, traceback: object) -> None:
-        self._stop.set()
-        self._kelp._run(self._exit(raised))
+        try:
+            self._kelp._run(self._exit(raised))
+        finally:
+            self._stop.set()
 
     def _report_expiry(self) -> None:
         while self.held and not self._stop.is_set():
             self._stop.wait(self._time_left())
 
     def _keep_alive(self) -> None:
-        # `renew` has reported the loss.
-        with suppress(LockLostError):
-            while not self._stop.wait(self._time_to_renewal()):
-                self.renew()
+        for step in self._renewals():
+            if not isinstance(step, float):
+                name = "kelp-lock-attempt"
+                threading.Thread(target=self._kelp._run, args=[step], name=name, daemon=True).start()
+            elif self._stop.wait(step):
+                return

@@ -4,6 +4,7 @@ Nothing here does I/O. An operation is a generator of steps, which the blocking 
 asyncio client both run: it yields a `Send` and gets the reply or error, or yields seconds to pause.
 """
 
+import copy
 import random
 import threading
 import uuid
@@ -30,6 +31,8 @@ class Send:
     key: Word
     """Selects the node of a cluster client."""
     deadline: float
+    detour: int
+    """From 1 on, the number of another node or sentinel to use, because the usual one is silent."""
 
 
 Result = TypeVar("Result")
@@ -42,6 +45,23 @@ def pauses() -> Iterator[float]:
     while True:
         yield random.uniform(pause / 2, pause)
         pause = min(pause * 2, PAUSE_SECONDS_MAX)
+
+
+def node_of(cluster: Any, send: Send) -> Any:
+    """The node of a cluster client. Any node of a shard takes its keys, and the others redirect."""
+    owner = cluster.get_node_from_key(send.key)
+    others = [node for node in cluster.get_nodes() if node != owner] if send.detour else []
+    return others[send.detour % len(others)] if others else owner
+
+
+def sentinel_of(client: Any, send: Send) -> Any:
+    """For a detour of a Sentinel client, a copy of its `Sentinel` that asks only one of them."""
+    manager = getattr(getattr(client, "connection_pool", None), "sentinel_manager", None)
+    if manager is None or not send.detour:
+        return None
+    manager = copy.copy(manager)
+    manager.sentinels = [manager.sentinels[send.detour % len(manager.sentinels)]]
+    return manager
 
 
 class OneReader:
@@ -76,13 +96,15 @@ class Commands:
         self.max_connections = pool.max_connections if pool else settings.get("max_connections")
         self._encoder = client.get_encoder()
 
-    def call(self, key: Word, words: Sequence[Word], within: float | None = None) -> Steps[Any]:
+    def call(
+        self, key: Word, words: Sequence[Word], within: float | None = None, detour: int = 0
+    ) -> Steps[Any]:
         """Sends a command that is safe to repeat, until it has a reply."""
         within = self.retry_for if within is None else within
         # A word that cannot be encoded fails here, where it is not taken for a broken connection.
         for word in words:
             self._encoder.encode(word)
-        send, backoff = Send(words, key, now() + within), pauses()
+        send, backoff = Send(words, key, now() + within, detour), pauses()
         first_failure = ""
         while True:
             try:

@@ -41,6 +41,7 @@ _BY_CODE: dict[str, type[KelpError]] = {
     "TRIMMED": HistoryTrimmedError,
     "NOSNAPSHOT": SnapshotLostError,
     "LOCKLOST": LockLostError,
+    "INEXACT": KelpError,
 }
 
 # redis-py raises these from a connection that was closed under it, as by another thread or task

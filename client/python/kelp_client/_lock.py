@@ -8,7 +8,7 @@ import logging
 import math
 import threading
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -19,6 +19,9 @@ from ._values import Key, Seconds, Word, seconds
 
 # A renewal may then fail once, or wait for an election.
 RENEWALS_PER_TTL = 3
+# A renewal without a reply is joined by another after each such part of the TTL. So a frozen node
+# costs a tenth of the TTL, whatever the timeouts of the client are.
+ATTEMPTS_PER_TTL = 10
 # A shorter TTL would end during a write. The longest fits the timers of every platform.
 TTL_SECONDS_MIN, TTL_SECONDS_MAX = 0.01, 7 * 24 * 3600
 # A lock that expires this often before its reply arrives has too short a TTL.
@@ -26,10 +29,28 @@ LATE_GRANTS_MAX = 3
 # A lost lock expires by itself, so its release does not wait for the end of an outage.
 CLEANUP_SECONDS = 1
 
+# Lua rounds integers from 2^53 on. So the sum of a counter is read again, and returned as digits.
 _IF_HELD = """if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
   return redis.error_reply('LOCKLOST its key has expired or was changed')
 end
-return redis.pcall(unpack(ARGV, 2))"""
+local function is_exact(reply)
+  if type(reply) ~= 'table' then return type(reply) ~= 'number' or math.abs(reply) < 2^53 end
+  for _, item in ipairs(reply) do
+    if not is_exact(item) then return false end
+  end
+  return true
+end
+local reply, name = redis.pcall(unpack(ARGV, 2)), ARGV[2]:upper()
+if is_exact(reply) then return reply end
+if name == 'HINCRBY' then
+  reply = redis.pcall('HGET', ARGV[3], ARGV[4])
+elseif name == 'INCR' or name == 'DECR' or name == 'INCRBY' or name == 'DECRBY' then
+  reply = redis.pcall('KELP.GET', ARGV[3])[1]
+end
+if type(reply) == 'string' then return reply end
+return redis.error_reply('INEXACT the command was executed, but a lock cannot return its ' ..
+  'integer of 2^53 or more; read the key')"""
+_COUNTERS = ("INCR", "DECR", "INCRBY", "DECRBY", "HINCRBY")
 
 _log = logging.getLogger("kelp_client")
 
@@ -92,22 +113,44 @@ class LockState:
         self.token = (yield from self._commands.set(self.key, self._owner, 0, self._ttl, None)) or 0
         return self.token != 0
 
-    def _extend(self, within: float) -> Steps[float]:
+    def _extend(self, within: float, detour: int = 0) -> Steps[float]:
         end = now() + self._ttl
         words = self._if_held(["PEXPIRE", self.key, math.ceil(self._ttl * 1000)])
-        yield from self._commands.call(self.key, words, within)
+        yield from self._commands.call(self.key, words, within, detour)
         return end
 
     def _renew(self) -> Steps[None]:
         self.check()
+        yield from self._attempt_renewal(0)
+        self.check()
+
+    def _renewals(self) -> Iterator[float | Steps[None]]:
+        """Yields seconds to pause, and attempts to run beside the earlier ones.
+
+        They continue during the release, which may wait for a frozen node.
+        """
+        detour = 0
+        while self._loss is None and self._time_left() > 0:
+            if (pause := self._time_to_renewal()) > 0:
+                detour = 0
+                yield pause
+            else:
+                yield self._attempt_renewal(detour)
+                detour += 1
+                yield self._ttl / ATTEMPTS_PER_TTL
+
+    def _attempt_renewal(self, detour: int) -> Steps[None]:
+        before = self._end
         try:
-            end = yield from self._extend(self._time_left())
+            end = yield from self._extend(self._time_left(), detour)
         except CLIENT_ERRORS as error:
-            self._lose_unless_released(f"a renewal failed: {error}")
-            raise self._error() from error
+            # The failure of one attempt says nothing about the others.
+            if isinstance(error, LockLostError) or (detour == 0 and self._end == before):
+                self._lose_unless_released(f"a renewal failed: {error}")
+            return
         with self._mutex:
-            self.check()
-            self._end = max(self._end, end)
+            if self._time_left() > 0:
+                self._end = max(self._end, end)
 
     def _once(self, words: Sequence[Word], id: str | None) -> Steps[Any]:
         # A repetition must get the reply of its first attempt, also after a loss.
@@ -118,6 +161,8 @@ class LockState:
         except LockLostError as error:
             self._lose_unless_released(str(error))
             raise self._error() from None
+        if isinstance(reply, bytes) and str(words[0]).upper() in _COUNTERS:
+            return int(reply)
         return self._commands.decode(reply)
 
     def _release(self) -> Steps[None]:

@@ -23,7 +23,7 @@ class Entry(Generic[Data]):
 
     key: Data
     value: Data | None
-    """None unless the key holds a string."""
+    """None unless the key holds a string. A range or a watch omits the value of a very long one."""
     revision: int
     """The revision of the last write. `get` returns 0 for an absent key."""
     type: str

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Generator
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Generic, cast
 
 import redis.asyncio
 from redis.client import NEVER_DECODE
 
 from ._clock import now
-from ._commands import Commands, Result, Send, Steps
-from ._errors import CLIENT_ERRORS, LockLostError
+from ._commands import Commands, Result, Send, Steps, node_of, sentinel_of
+from ._errors import CLIENT_ERRORS
 from ._lock import LockState
 from ._range import RangeState, range_words
 from ._values import Data, Entry, Key, Seconds, Word
@@ -124,11 +123,20 @@ class Kelp(Generic[Data]):
         return attempt.result()
 
     async def _send(self, step: Send) -> Any:
+        if sentinel := sentinel_of(self._client, step):
+            pool = self._client.connection_pool
+            connection = pool.connection_class(**pool.connection_kwargs)
+            try:
+                await connection.connect_to(await sentinel.discover_master(pool.service_name))
+                await connection.send_command(*step.words)
+                return await connection.read_response(disable_decoding=True)
+            finally:
+                await connection.disconnect(nowait=True)
         options = {NEVER_DECODE: True}
         if self._is_cluster:
             # It reads the slot map at the start and after a failure.
             await self._client.initialize()
-            options["target_nodes"] = self._client.get_node_from_key(step.key)
+            options["target_nodes"] = node_of(self._client, step)
         try:
             return await self._client.execute_command(*step.words, **options)
         except redis.BusyLoadingError:
@@ -212,9 +220,11 @@ class Lock(LockState):
         return self
 
     async def __aexit__(self, kind: object, raised: BaseException | None, trace: object) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await self._kelp._run(self._exit(raised))
+        try:
+            await self._kelp._run(self._exit(raised))
+        finally:
+            for task in self._tasks:
+                task.cancel()
 
     async def _open(self, wait: Seconds | None, keep_alive: bool) -> Self:
         await self._kelp._run(self._acquire(wait))
@@ -227,11 +237,17 @@ class Lock(LockState):
             await asyncio.sleep(self._time_left())
 
     async def _keep_alive(self) -> None:
-        # `renew` has reported the loss.
-        with suppress(LockLostError):
-            while True:
-                await asyncio.sleep(self._time_to_renewal())
-                await self.renew()
+        attempts: set[asyncio.Task[None]] = set()
+        try:
+            for step in self._renewals():
+                if isinstance(step, float):
+                    await asyncio.sleep(step)
+                else:
+                    attempts = {task for task in attempts if not task.done()}
+                    attempts.add(asyncio.create_task(self._kelp._run(step)))
+        finally:
+            for task in attempts:
+                task.cancel()
 
 
 class _StartingLock:

@@ -219,6 +219,24 @@ class BlockingClient(unittest.TestCase):
         with self.kelp.lock(self.key, wait=0) as successor:
             assert successor.token > token
 
+    def test_a_lock_returns_large_integers_exactly_or_raises(self):
+        large, key = 2**60 + 1, self.key
+        with self.kelp.lock(key + "lock") as lock:
+            assert lock.once("incrby", key, large) == large
+            assert lock.once("DECR", key) == large - 1
+            assert lock.once("HINCRBY", key + "hash", "field", -large) == -large
+            assert lock.once("GETDEL", key) == str(large - 1)
+            with self.assertRaisesRegex(KelpError, "was executed"):
+                lock.once("BITFIELD", key, "INCRBY", "i64", 0, large)
+            assert lock.held and other.strlen(key) == 8
+
+    def test_a_very_long_string_is_listed_and_watched_without_its_value(self):
+        watch = self.kelp.watch(self.key)
+        other.setbit(self.key, 200_000_000, 1)
+        [entry] = self.kelp.range(prefix=self.key)
+        assert entry == next(watch) and (entry.value, entry.type) == (None, "string")
+        other.delete(self.key)
+
     def test_each_use_of_a_lost_lock_raises(self):
         for name, *arguments in (["renew"], ["release"], ["once", "DEL", self.key]):
             lock = self.kelp.lock(self.key)

@@ -78,6 +78,31 @@ fn a_lock_is_kept_alive_beyond_its_ttl_and_lost_with_the_cluster() -> Result<(),
 }
 
 #[test]
+fn a_lock_and_a_leadership_outlive_the_freeze_of_their_node() -> Result<(), ClientError> {
+    const TTL: Duration = Duration::from_secs(10);
+    let cluster = TestCluster::start(3);
+    let roles = cluster.roles();
+    block_on(async {
+        // The default timeouts, and the leader as the first endpoint.
+        let endpoints = roles.map(|at| cluster.nodes[at].member.client.clone());
+        let connect = async || Client::builder().endpoints(&endpoints).connect().await;
+        let lock = Lock::acquire(&connect().await?, "lock", TTL).await?;
+        let election = Election::new(&connect().await?, "leader", TTL);
+        let leadership = election.campaign("first").await?;
+        let _frozen = cluster.nodes[roles[0]].pause_tasks();
+        let observer = cluster.client(roles[1]);
+        let mut watch = observer.watch_key("leader").await?;
+        // The fourth renewal comes after the first TTL.
+        for _ in 0..4 {
+            assert!(watch.next_events().await?.events[0].content.is_some());
+        }
+        assert!(lock.is_held() && leadership.is_held());
+        assert!(lock.release().await? && leadership.release().await?);
+        Ok(())
+    })
+}
+
+#[test]
 fn an_observer_sees_each_leader_by_its_name() -> Result<(), ClientError> {
     let cluster = TestCluster::start(1);
     block_on(async {
