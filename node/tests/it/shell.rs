@@ -309,7 +309,15 @@ fn piped_lines_print_what_the_commands_print_and_return_the_highest_exit_code() 
     assert_eq!(run("shell", "batch\nput c 3\n").code, Some(2));
     assert_eq!(run("shell", "batch --wrong\nput c 3\nend\n").code, Some(2));
     // Nor do the lines after a mistyped choice of the database.
-    for wrong in ["use 1 # test", "USE 1", "use 256", "select one", "exit 1"] {
+    for wrong in [
+        "use 1 # test",
+        "USE 1",
+        "use 256",
+        "select one",
+        "exit 1",
+        "usee 1",
+        "bacth",
+    ] {
         assert_eq!(run("shell", &format!("{wrong}\nput c 3\n")).code, Some(2));
     }
     assert_eq!(run("get c", "").code, Some(1));

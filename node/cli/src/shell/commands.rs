@@ -93,14 +93,19 @@ pub(super) fn may_change(name: &str) -> bool {
 }
 
 /// Whether a line that does not parse was probably meant to start a block, to choose the database
-/// or to exit.
+/// or to exit. An unknown name may be any of these, misspelt.
 pub(super) fn governs_later_lines(line: &[u8]) -> bool {
     let line = String::from_utf8_lossy(line).to_lowercase();
     let mut words = line.split_whitespace().skip_while(|word| *word == "kelp");
     let is_block = |word: &str| matches!(word, "batch" | "txn" | "multi");
     let first = words.next().unwrap_or_default();
     let is_of_shell = matches!(first, "use" | "select" | "exit" | "quit");
-    is_of_shell || is_block(first) || first.starts_with('-') && words.any(is_block)
+    if first.starts_with('-') {
+        return words.any(is_block);
+    }
+    let refused = REFUSED.iter().flat_map(|(names, _)| names.iter().copied());
+    let mut known = names().chain(refused).chain(crate::data::redis::names());
+    is_of_shell || is_block(first) || !(first == "help" || known.any(|name| name == first))
 }
 
 pub(super) fn help(grammar: &clap::Command) -> String {
