@@ -65,6 +65,10 @@ function show(key) {
   for (const [id, isVisible] of Object.entries(visible)) $(id).hidden = !isVisible;
 }
 
+/** The cursors of a list or sorted set without their revision: indexes in the key as it is now. */
+const byIndex = ({ type }, cursors) =>
+  type === "list" || type === "zset" ? cursors.map((cursor) => cursor.split("-")[0]) : cursors;
+
 /** Reads and shows a key. Resolves to whether it did. */
 async function read(key, cursors = []) {
   const turn = ++readTurn;
@@ -74,7 +78,9 @@ async function read(key, cursors = []) {
     show({ ...found, db: key.db, cursors });
     return true;
   } catch (error) {
-    toast("bad", error.message);
+    const button = error.code === "changed" && el("button", "Show that page as it is now");
+    if (button) button.onclick = () => read(key, byIndex(key, cursors));
+    toast("bad", error.message, button);
     if (error.status === 404) relist();
     return false;
   }
@@ -118,10 +124,11 @@ function named(key) {
 /** Edits the item in `row`, or adds one. */
 async function editItem(key, row) {
   if (!await changeItem(key, row, (body) => api("PATCH", `key?${address(key)}`, body))) return;
-  const found = await api("GET", `key?${address(key, key.cursors)}`).catch((error) => {
+  const cursors = byIndex(key, key.cursors ?? []);
+  const found = await api("GET", `key?${address(key, cursors)}`).catch((error) => {
     if (error.status !== 404) throw error;
   });
-  show(found && { ...found, db: key.db, cursors: key.cursors });
+  show(found && { ...found, db: key.db, cursors });
   await relist();
   toast("good", found ? `Saved ${titleOf(key)}.` : `Deleted ${titleOf(key)} with its last item.`);
   (found ? $("name") : $("prefix")).focus();

@@ -56,10 +56,12 @@ pub(super) async fn show(
                 bytes: value.len(),
                 value: (value.len() <= VALUE_BYTES_MAX).then(|| JsonBytes::of(value)),
             },
-            Some(kind) => match rows::read(database, key, kind, position).await? {
-                Some(rows) => Content::Collection(rows),
-                None => continue,
-            },
+            Some(kind) => {
+                match rows::read(database, key, kind, position, found.record.revision).await? {
+                    Some(rows) => Content::Collection(rows),
+                    None => continue,
+                }
+            }
         };
         return Ok(Some(Shown {
             named: Named::new(key, found.collection, found.record.revision),

@@ -4,10 +4,11 @@ use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
+use axum::http::StatusCode;
 use bytes::Bytes;
 use kelp_client::ClientError;
 use kelp_redis::Reply;
-use kelp_wire::{CollectionType, Executed, Status};
+use kelp_wire::{CollectionType, Executed, Revision, Status};
 use serde::Serialize;
 
 use super::database::{command, malformed};
@@ -43,7 +44,8 @@ enum Cell {
 pub(super) struct Position {
     /// An index, a rank, a cursor of HSCAN or SSCAN, or the time of a stream entry.
     pub(super) start: u64,
-    /// The sequence number of that entry.
+    /// The sequence number of that entry. With an index or a rank, the revision for which that
+    /// holds, or 0 for any.
     pub(super) sequence: u64,
     /// The fields of that entry that earlier pages have shown.
     pub(super) skipped: usize,
@@ -52,12 +54,13 @@ pub(super) struct Position {
 /// The rows of a reply, and the start of the next page.
 type Parsed = (Vec<Vec<Bytes>>, Option<Position>);
 
-/// Reads a page; `None` if the key is gone or has another type now.
+/// Reads a page; `None` if the key is gone or has another type now. `revision` was read before.
 pub(super) async fn read(
     database: &Database,
     key: &Bytes,
     kind: CollectionType,
     position: Position,
+    revision: Revision,
 ) -> Result<Option<Rows>, ApiError> {
     let mut refusal = String::new();
     for count in COUNTS {
@@ -83,7 +86,10 @@ pub(super) async fn read(
         let parsed = match kind {
             CollectionType::Hash | CollectionType::Set => scanned(kind, &reply),
             CollectionType::Stream => entries(&reply, position, count),
-            _ => ranked(kind, &reply, position, length),
+            _ => {
+                check_unchanged(database, key, position).await?;
+                ranked(kind, &reply, position, length, revision)
+            }
         };
         let (rows, next) = parsed.ok_or(malformed(Executed::No))?;
         let cells = |row: &Vec<Bytes>| row.iter().map(|bytes| Cell::of(bytes)).collect();
@@ -95,6 +101,24 @@ pub(super) async fn read(
         }));
     }
     Err(ApiError::bad_request(refusal))
+}
+
+/// Call it after the read of a page by index or rank. A change moves the elements, so that the page
+/// would skip or repeat some.
+async fn check_unchanged(
+    database: &Database,
+    key: &[u8],
+    position: Position,
+) -> Result<(), ApiError> {
+    if position.sequence == 0 {
+        return Ok(());
+    }
+    let head = database.client.head(key, &database.options).await?;
+    if head.is_some_and(|head| head.revision.get() == position.sequence) {
+        return Ok(());
+    }
+    let message = "the key has changed since the previous page, so its items may have moved";
+    Err(ApiError::new(StatusCode::CONFLICT, "changed", message))
 }
 
 /// The command that counts the elements.
@@ -150,7 +174,13 @@ fn scanned(kind: CollectionType, reply: &Reply) -> Option<Parsed> {
 }
 
 /// Reads the reply of LRANGE or ZRANGE.
-fn ranked(kind: CollectionType, reply: &Reply, first: Position, length: u64) -> Option<Parsed> {
+fn ranked(
+    kind: CollectionType,
+    reply: &Reply,
+    first: Position,
+    length: u64,
+    revision: Revision,
+) -> Option<Parsed> {
     let found = texts(reply)?;
     let rows: Vec<_> = if kind == CollectionType::List {
         let indexed = found.into_iter().zip(first.start..length);
@@ -162,7 +192,8 @@ fn ranked(kind: CollectionType, reply: &Reply, first: Position, length: u64) -> 
     };
     let next = Position {
         start: first.start.saturating_add(rows.len() as u64),
-        ..Position::default()
+        sequence: revision.get(),
+        skipped: 0,
     };
     Some((rows, (next.start < length).then_some(next)))
 }

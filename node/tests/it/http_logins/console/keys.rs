@@ -211,6 +211,25 @@ fn the_answers_about_items_and_commands_are_those_of_the_golden_file() {
 }
 
 #[test]
+fn the_next_page_of_a_changed_list_or_sorted_set_is_refused() {
+    let site = Site::without_users();
+    for (key, add, pop) in [("l", "RPUSH l", "LPOP l"), ("z", "ZADD z 0", "ZPOPMIN z")] {
+        site.redis((100..250).map(|number| format!("{add} {number}")));
+        let cursor = site.read(&format!("key?key={key}"))["cursor"].take();
+        site.redis([pop]);
+        let next = format!("GET key?key={key}&cursor={}", cursor.as_str().unwrap());
+        assert_eq!(site.api(&next, &Value::Null).outcome(), "409 changed");
+        let by_index = site.read(&format!("key?key={key}&cursor=100"));
+        assert!(
+            by_index["rows"][0]
+                .as_array()
+                .unwrap()
+                .contains(&json!("201"))
+        );
+    }
+}
+
+#[test]
 fn folders_and_searches_go_on_over_pages() {
     let site = Site::without_users();
     for folder in 100..220 {
