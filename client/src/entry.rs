@@ -1,9 +1,9 @@
 //! Keys of any type, as scans and watches report them.
 
 use bytes::Bytes;
-use kelp_wire::{CollectionType, Revision, Typed};
+use kelp_wire::{CollectionType, Revision, WithoutValue};
 
-use crate::{Change, ScanRecord};
+use crate::ClientError;
 
 /// What a key holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,21 +12,47 @@ pub enum Content {
     Value(Bytes),
     /// A Redis collection. Read it with [`Client::command`](crate::Client::command).
     Collection(CollectionType),
+    /// A string without its value. It is over the limit of a value, as a large bitmap is: read it with
+    /// GETRANGE. In a watch it can also be a large string that a later change has overwritten.
+    OmittedValue,
 }
 
 impl Content {
-    /// The value, unless it is a collection.
+    /// The value, if the scan or watch has it.
     pub fn value(&self) -> Option<&Bytes> {
         match self {
             Self::Value(value) => Some(value),
-            Self::Collection(_) => None,
+            Self::Collection(_) | Self::OmittedValue => None,
+        }
+    }
+
+    /// The type, if it is a collection.
+    pub fn collection(&self) -> Option<CollectionType> {
+        match self {
+            Self::Collection(collection) => Some(*collection),
+            Self::Value(_) | Self::OmittedValue => None,
+        }
+    }
+
+    /// The name that the Redis command TYPE returns.
+    pub fn type_name(&self) -> &'static str {
+        self.collection().map_or("string", CollectionType::name)
+    }
+
+    /// The value, for a call that returns only values.
+    pub(crate) fn into_value(self, key: &Bytes) -> Result<Bytes, ClientError> {
+        match self {
+            Self::Value(value) => Ok(value),
+            content => Err(ClientError::NoValue {
+                key: key.clone(),
+                type_name: content.type_name(),
+            }),
         }
     }
 }
 
 /// A key that a scan has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Entry {
     /// The key.
     pub key: Bytes,
@@ -38,7 +64,6 @@ pub struct Entry {
 
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Event {
     /// The key.
     pub key: Bytes,
@@ -50,32 +75,18 @@ pub struct Event {
 
 /// The next changes of a watch, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Events {
-    /// The changes; never empty.
+    /// The changes. Only [`Watch::try_next`](crate::Watch::try_next) can return none.
     pub events: Vec<Event>,
     /// All changes up to this revision have been returned. A later watch can resume after it.
     pub revision: Revision,
 }
 
-impl From<Typed<ScanRecord>> for Entry {
-    fn from((record, collection): Typed<ScanRecord>) -> Self {
-        Self {
-            key: record.key,
-            content: collection.map_or(Content::Value(record.value), Content::Collection),
-            revision: record.revision,
-        }
-    }
-}
-
-impl From<Typed<Change>> for Event {
-    fn from((change, collection): Typed<Change>) -> Self {
-        Self {
-            key: change.key,
-            content: collection
-                .map(Content::Collection)
-                .or(change.value.map(Content::Value)),
-            revision: change.revision,
+impl From<WithoutValue> for Content {
+    fn from(kind: WithoutValue) -> Self {
+        match kind {
+            WithoutValue::Collection(collection) => Self::Collection(collection),
+            WithoutValue::String => Self::OmittedValue,
         }
     }
 }

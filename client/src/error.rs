@@ -1,5 +1,6 @@
 //! Client errors, grouped by how the caller should react.
 
+use bytes::Bytes;
 use kelp_wire::{CollectionType, Executed, RequestError, Status};
 use thiserror::Error;
 
@@ -48,6 +49,15 @@ pub enum ClientError {
         /// The node's error message.
         message: String,
     },
+    /// A call that returns only values has met a key without one. The scan or watch keeps its
+    /// position: continue with `next_entries` or `next_events`.
+    #[error("no value for the {type_name} '{}': use next_entries or next_events", key.escape_ascii())]
+    NoValue {
+        /// The key.
+        key: Bytes,
+        /// Its type, as the Redis command TYPE returns it.
+        type_name: &'static str,
+    },
     /// The node's reply is not valid for this call.
     #[error("unexpected reply: {problem}")]
     UnexpectedReply {
@@ -79,6 +89,7 @@ impl ClientError {
             Self::Configuration { .. }
             | Self::Invalid(_)
             | Self::Unavailable { .. }
+            | Self::NoValue { .. }
             | Self::Refused { .. } => Executed::No,
             Self::OutcomeUnknown { .. } => Executed::Unknown,
             Self::AnswerLost { .. } => Executed::Yes,

@@ -65,7 +65,7 @@ pub use error::ClientError;
 pub use kelp_wire as wire;
 pub use kelp_wire::{
     ClusterId, CollectionType, Condition, Consistency, Executed, Expiry, NodeId, Operation,
-    Revision, SessionToken, Status, Step, Typed,
+    Revision, SessionToken, Status, Step,
 };
 pub use lock::{Lock, LockOptions};
 pub use options::{RequestOptions, ScanOptions, ScanRange, WatchOptions, WatchedKeys};

@@ -12,8 +12,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::{
-    Client, ClientError, Condition, Expiry, Operation, OwnedTransaction, RequestOptions, Revision,
-    Status, Swapped, WatchOptions,
+    Client, ClientError, Condition, Content, Expiry, Operation, OwnedTransaction, RequestOptions,
+    Revision, Status, Swapped, WatchOptions,
 };
 
 /// The id and its colon.
@@ -313,8 +313,13 @@ pub(crate) async fn wait_for_value(
             if is_wanted(value.as_ref()) {
                 return Ok(value);
             }
-            match watch.next().await {
-                Ok(mut news) => value = news.changes.pop().map_or(value, |change| change.value),
+            match watch.next_events().await {
+                Ok(mut news) => match news.events.pop().and_then(|event| event.content) {
+                    None => value = None,
+                    Some(Content::Value(new)) => value = Some(new),
+                    // A get finds the value, or says why there is none.
+                    Some(Content::Collection(_) | Content::OmittedValue) => break,
+                },
                 Err(ClientError::Refused {
                     status: Status::RevisionGone,
                     ..

@@ -9,13 +9,12 @@
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use kelp_wire::{
-    ExtendedRequest, ReadOptions, Request, Revision, Scan as WireScan, ScanBound, ScanEntries,
-    Status, Typed,
+    ExtendedRequest, ReadOptions, Revision, Scan as WireScan, ScanBound, ScanEntries, Status,
 };
 
 use crate::client::{Client, PrivateLane};
 use crate::connection::Reply;
-use crate::entry::Entry;
+use crate::entry::{Content, Entry};
 use crate::error::{ClientError, unexpected};
 use crate::options::{ScanOptions, ScanRange};
 
@@ -70,8 +69,7 @@ impl Scan {
     /// # Errors
     /// As for any read; see [`ClientError`].
     pub async fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, ClientError> {
-        let page = self.advance(true).await?;
-        Ok(page.map(|page| page.into_iter().map(Entry::from).collect()))
+        self.advance(Ok).await
     }
 
     /// Reads all remaining pages.
@@ -86,37 +84,37 @@ impl Scan {
         Ok(entries)
     }
 
-    /// As [`Scan::next_entries`], but it skips collections.
+    /// As [`Scan::next_entries`], for a range that has only plain values or is read without values.
     ///
     /// # Errors
-    /// As for any read; see [`ClientError`].
+    /// As for any read, and [`ClientError::NoValue`] if the page has any other key.
     pub async fn next_page(&mut self) -> Result<Option<ScanPage>, ClientError> {
-        let page = self.advance(false).await?;
-        Ok(page.map(|page| ScanPage {
-            records: page.into_iter().map(|(record, _)| record).collect(),
-        }))
+        let keys_only = self.options.keys_only;
+        let record = |entry: Entry| {
+            let value = if keys_only {
+                Bytes::new()
+            } else {
+                entry.content.into_value(&entry.key)?
+            };
+            Ok(ScanRecord {
+                key: entry.key,
+                value,
+                revision: entry.revision,
+            })
+        };
+        let records = self.advance(record).await?;
+        Ok(records.map(|records| ScanPage { records }))
     }
 
-    /// As [`Scan::next_page`], including collections, each with its type and an empty value.
-    ///
-    /// # Errors
-    /// As for any read; see [`ClientError`].
-    pub async fn next_typed_page(&mut self) -> Result<Option<Vec<Typed<ScanRecord>>>, ClientError> {
-        self.advance(true).await
-    }
-
-    async fn advance(
+    /// Reads the next page. The position moves only if all its entries convert.
+    async fn advance<T>(
         &mut self,
-        is_typed: bool,
-    ) -> Result<Option<Vec<Typed<ScanRecord>>>, ClientError> {
+        convert: impl Fn(Entry) -> Result<T, ClientError>,
+    ) -> Result<Option<Vec<T>>, ClientError> {
         if self.is_done {
             return Ok(None);
         }
-        let request = if is_typed {
-            ExtendedRequest::TypedScan(self.request())
-        } else {
-            ExtendedRequest::Plain(Request::Scan(self.request()))
-        };
+        let request = ExtendedRequest::TypedScan(self.request());
         let options = &self.options.request;
         let reply = match &self.lane {
             Some(lane) => lane.call(request, options).await?,
@@ -125,7 +123,8 @@ impl Scan {
         if reply.status != Status::Ok {
             return Err(unexpected("status of a scan"));
         }
-        let page = self.read_page(&reply)?;
+        let page = self.read_page(&reply)?.into_iter().map(convert);
+        let page = page.collect::<Result<Vec<T>, _>>()?;
         if !reply.cursor.is_empty() && reply.cursor == self.cursor {
             return Err(unexpected("scan cursor stands still"));
         }
@@ -133,21 +132,22 @@ impl Scan {
         self.records_left = self.records_left.saturating_sub(count);
         self.is_done = reply.cursor.is_empty() || self.records_left == 0;
         self.cursor = reply.cursor;
-        self.revision = reply.revision;
+        self.revision = self.revision.into_iter().chain(reply.revision).min();
         Ok(Some(page))
     }
 
-    /// The revision at which the last page was read (all pages, in a snapshot scan). A watch that
-    /// starts after it reports every later change.
+    /// The lowest revision at which a page was read; `None` before the first page. A watch that
+    /// starts after it reports every change that the pages lack. Without a snapshot, it can also
+    /// report changes that a later page already had.
     pub fn revision(&self) -> Option<Revision> {
         self.revision
     }
 
     /// The pages as a stream; it ends after the last page or the first error.
-    pub fn into_stream(self) -> impl Stream<Item = Result<ScanPage, ClientError>> + Send {
+    pub fn into_stream(self) -> impl Stream<Item = Result<Vec<Entry>, ClientError>> + Send {
         stream::unfold(Some(self), |scan| async move {
             let mut scan = scan?;
-            match scan.next_page().await {
+            match scan.next_entries().await {
                 Ok(Some(page)) => Some((Ok(page), Some(scan))),
                 Ok(None) => None,
                 Err(error) => Some((Err(error), None)),
@@ -201,19 +201,19 @@ impl Scan {
         }
     }
 
-    fn read_page(&self, reply: &Reply) -> Result<Vec<Typed<ScanRecord>>, ClientError> {
+    fn read_page(&self, reply: &Reply) -> Result<Vec<Entry>, ClientError> {
         let value = &reply.value;
         let records: Vec<_> = ScanEntries::new(value)
             .typed()
             .map(|entry| {
-                let (entry, collection) =
+                let (entry, without_value) =
                     entry.map_err(|_| unexpected("scan page is cut short"))?;
-                let record = ScanRecord {
+                let plain = || Content::Value(value.slice_ref(entry.value));
+                Ok(Entry {
                     key: value.slice_ref(entry.key),
-                    value: value.slice_ref(entry.value),
+                    content: without_value.map_or_else(plain, Content::from),
                     revision: entry.revision,
-                };
-                Ok((record, collection))
+                })
             })
             .collect::<Result<_, ClientError>>()?;
         let count = u64::try_from(records.len()).unwrap_or(u64::MAX);

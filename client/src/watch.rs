@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use kelp_wire::{ExtendedRequest, Revision, Status, Typed, Watch as WireWatch, WatchChanges};
+use kelp_wire::{ExtendedRequest, Revision, Status, Watch as WireWatch, WatchChanges};
 use tokio::time::sleep;
 
 use crate::client::Client;
-use crate::entry::{Event, Events};
+use crate::entry::{Content, Event, Events};
 use crate::error::{ClientError, unexpected};
 use crate::options::{RequestOptions, WatchOptions, WatchedKeys};
 
-/// A change to one key.
+/// A change to a key with a plain value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// Its new value; `None` when it is gone or holds a collection.
+    /// Its new value; `None` if it was deleted or has expired.
     pub value: Option<Bytes>,
     /// When it changed. Keys that were written together have one revision.
     pub revision: Revision,
@@ -63,32 +63,36 @@ impl Watch {
         self.options.after
     }
 
-    /// Waits for the next changes, or returns an empty batch after a second or two. Without a start
-    /// revision the first call returns immediately, and every later write is reported. Cancel-safe:
-    /// changes that were not returned come again. After its first reply the watch waits through
-    /// outages indefinitely; use [`Watch::try_next`] to detect them.
+    /// Waits for the next changes. Without a start revision, every write after the first reply of a
+    /// node is reported. Cancel-safe: changes that were not returned come again. After its first reply
+    /// the watch waits through outages indefinitely; use [`Watch::try_next`] to detect them.
     ///
     /// # Errors
     /// `Unavailable` when no node has answered yet. `Refused` with [`Status::RevisionGone`] when changes are missing that
     /// are not kept any more: read everything again, as with [`Scan::revision`](crate::Scan::revision). After any
     /// other error the same changes may be asked for again.
-    pub async fn next(&mut self) -> Result<Changes, ClientError> {
-        self.next_typed().await.map(without_types)
-    }
-
-    /// Waits for the next changes, also through outages. Unlike [`Watch::next`], it tells a
-    /// collection from a deletion, and returns only once there is a change. Cancel-safe.
-    ///
-    /// # Errors
-    /// As [`Watch::next`].
     pub async fn next_events(&mut self) -> Result<Events, ClientError> {
         loop {
-            let (changes, revision) = self.next_typed().await?;
-            if !changes.is_empty() {
-                let events = changes.into_iter().map(Event::from).collect();
-                return Ok(Events { events, revision });
+            let next = self.next_reply().await?;
+            if !next.events.is_empty() {
+                return Ok(next);
             }
         }
+    }
+
+    /// As [`Watch::next_events`], for keys that have only plain values. It returns an empty batch
+    /// after a second or two, and at once on the first call without a start revision.
+    ///
+    /// # Errors
+    /// As [`Watch::next_events`], and [`ClientError::NoValue`] for a change without its value.
+    pub async fn next(&mut self) -> Result<Changes, ClientError> {
+        let before = self.options.after;
+        let Events { events, revision } = self.next_reply().await?;
+        let changes: Result<_, _> = events.into_iter().map(Change::of).collect();
+        if changes.is_err() {
+            self.options.after = before;
+        }
+        changes.map(|changes| Changes { changes, revision })
     }
 
     /// Fixes the start of a watch that has no start revision, so that it reports every later write.
@@ -97,14 +101,14 @@ impl Watch {
     /// As for any read; see [`ClientError`].
     pub async fn begin(mut self) -> Result<Self, ClientError> {
         if self.options.after.is_none() {
-            self.try_next_typed().await?;
+            self.try_next().await?;
         }
         Ok(self)
     }
 
-    async fn next_typed(&mut self) -> Result<(Vec<Typed<Change>>, Revision), ClientError> {
+    async fn next_reply(&mut self) -> Result<Events, ClientError> {
         loop {
-            match self.try_next_typed().await {
+            match self.try_next().await {
                 Err(ClientError::Unavailable { reason, .. }) if self.has_begun => {
                     tracing::debug!(%reason, "the watch waits for a node");
                     sleep(PAUSE).await;
@@ -114,21 +118,12 @@ impl Watch {
         }
     }
 
-    /// As [`Watch::next`], but fails with `Unavailable` if no node answers within the client's
-    /// timeout. The watch remains usable.
+    /// As [`Watch::next_events`], but returns no events after a second or two, and fails with
+    /// `Unavailable` if no node answers within the client's timeout. The watch remains usable.
     ///
     /// # Errors
-    /// As [`Watch::next`].
-    pub async fn try_next(&mut self) -> Result<Changes, ClientError> {
-        self.try_next_typed().await.map(without_types)
-    }
-
-    /// As [`Watch::try_next`], with the type of each key that now holds a collection. Also returns
-    /// the revision up to which all changes have been returned.
-    ///
-    /// # Errors
-    /// As [`Watch::next`].
-    pub async fn try_next_typed(&mut self) -> Result<(Vec<Typed<Change>>, Revision), ClientError> {
+    /// As [`Watch::next_events`].
+    pub async fn try_next(&mut self) -> Result<Events, ClientError> {
         let (key, is_prefix) = match &self.options.keys {
             WatchedKeys::Key(key) => (key, false),
             WatchedKeys::Prefix(prefix) => (prefix, true),
@@ -149,35 +144,41 @@ impl Watch {
             return Err(unexpected("answer to a watch"));
         };
         let value = &reply.value;
-        let changes = WatchChanges::new(value).typed().map(|change| {
-            let (change, collection) =
+        let events = WatchChanges::new(value).typed().map(|change| {
+            let (change, without_value) =
                 change.map_err(|_| unexpected("watched change is cut short"))?;
             let entry = change.entry;
-            let change = Change {
+            let plain = (!change.is_gone).then(|| Content::Value(value.slice_ref(entry.value)));
+            Ok(Event {
                 key: value.slice_ref(entry.key),
-                value: (!change.is_gone).then(|| value.slice_ref(entry.value)),
+                content: without_value.map(Content::from).or(plain),
                 revision: entry.revision,
-            };
-            Ok((change, collection))
+            })
         });
-        let changes = changes.collect::<Result<_, ClientError>>()?;
+        let events = events.collect::<Result<_, ClientError>>()?;
         self.options.after = Some(revision);
         self.has_begun = true;
-        Ok((changes, revision))
+        Ok(Events { events, revision })
     }
 
     /// The changes as a stream that ends only after the first error.
-    pub fn into_stream(self) -> impl Stream<Item = Result<Changes, ClientError>> + Send {
+    pub fn into_stream(self) -> impl Stream<Item = Result<Events, ClientError>> + Send {
         stream::unfold(Some(self), |watch| async move {
             let mut watch = watch?;
-            let next = watch.next().await;
+            let next = watch.next_events().await;
             let watch = next.is_ok().then_some(watch);
             Some((next, watch))
         })
     }
 }
 
-fn without_types((changes, revision): (Vec<Typed<Change>>, Revision)) -> Changes {
-    let changes = changes.into_iter().map(|(change, _)| change).collect();
-    Changes { changes, revision }
+impl Change {
+    fn of(event: Event) -> Result<Self, ClientError> {
+        let value = event.content.map(|content| content.into_value(&event.key));
+        Ok(Self {
+            value: value.transpose()?,
+            key: event.key,
+            revision: event.revision,
+        })
+    }
 }

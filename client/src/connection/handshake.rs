@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_wire::{
-    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault,
-    HELLO_VERSION, Hello, HelloReply, Request, Status,
+    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS,
+    FEATURE_STOP_NOTICE, FrameFault, HELLO_VERSION, Hello, HelloReply, Request, Status,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -117,7 +117,10 @@ async fn exchange_hello(
 ) -> Result<Reply, CallError> {
     let login = options.login.as_ref();
     let hello = Hello {
-        features: FEATURE_REDIS | FEATURE_STOP_NOTICE | FEATURE_LARGE_VALUES,
+        features: FEATURE_REDIS
+            | FEATURE_STOP_NOTICE
+            | FEATURE_LARGE_VALUES
+            | FEATURE_OMITTED_VALUES,
         cluster: options.cluster,
         user: login.map_or("", |login| &login.user),
         password: login.map_or(&[], |login| login.password.as_bytes()),

@@ -33,10 +33,7 @@ async fn keys(scan: Scan, script: impl Future<Output = Peer>) -> Vec<Bytes> {
     let pages = scan.into_stream().try_collect::<Vec<_>>();
     let (pages, _peer) = tokio::join!(pages, script);
     let pages = pages.expect("the pages are sound").into_iter();
-    pages
-        .flat_map(|page| page.records)
-        .map(|record| record.key)
-        .collect()
+    pages.flatten().map(|entry| entry.key).collect()
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,11 +1,11 @@
 //! The sequence of changes in the value of a watch response.
 //!
-//! Change: kind u8 (0 gone, 1 written), then an entry as in a scan page. A collection is
-//! "gone", because the key has no plain value; a typed watch has its type in the entry.
+//! Change: kind u8 (0 gone, 1 written), then an entry as in a scan page. A change without a value
+//! has kind 0 too, and its type in the entry. Only a typed watch gets one.
 
 use bytes::{BufMut, BytesMut};
 
-use crate::{CollectionType, ScanEntries, ScanEntry, ScanFault, Typed};
+use crate::{ScanEntries, ScanEntry, ScanFault, Typed, WithoutValue};
 
 const GONE: u8 = 0;
 const WRITTEN: u8 = 1;
@@ -13,7 +13,7 @@ const WRITTEN: u8 = 1;
 /// A change to one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchChange<'a> {
-    /// Whether it is gone; the value is empty then.
+    /// Whether it has no value. The key is gone then, unless the change has a type.
     pub is_gone: bool,
     /// The key, its value, and when it changed.
     pub entry: ScanEntry<'a>,
@@ -34,9 +34,9 @@ impl WatchChange<'_> {
     }
 
     /// As [`WatchChange::encode`], for the reply to a typed watch.
-    pub fn encode_typed(&self, collection: Option<CollectionType>, out: &mut BytesMut) {
+    pub fn encode_typed(&self, without_value: Option<WithoutValue>, out: &mut BytesMut) {
         out.put_u8(if self.is_gone { GONE } else { WRITTEN });
-        self.entry.encode_typed(collection, out);
+        self.entry.encode_typed(without_value, out);
     }
 }
 
@@ -70,9 +70,9 @@ impl<'a> WatchChanges<'a> {
             _ => return None,
         };
         let mut entries = ScanEntries::new(rest);
-        let (entry, collection) = entries.take_entry(is_typed)?.ok()?;
+        let (entry, without_value) = entries.take_entry(is_typed)?.ok()?;
         self.rest = entries.rest();
-        Some((WatchChange { is_gone, entry }, collection))
+        Some((WatchChange { is_gone, entry }, without_value))
     }
 }
 

@@ -20,6 +20,10 @@ pub const FEATURE_STOP_NOTICE: u32 = 2;
 /// requests within [`FrameLimits::LARGE`](crate::FrameLimits::LARGE).
 pub const FEATURE_LARGE_VALUES: u32 = 4;
 
+/// The feature bit for [`WithoutValue::String`](crate::WithoutValue::String) in typed scans and
+/// watches. Without it, a request that meets such a string is refused.
+pub const FEATURE_OMITTED_VALUES: u32 = 8;
+
 const REPLY_BYTES: usize = 1 + 4 + 16 + 2;
 
 /// The client's first request on a connection.

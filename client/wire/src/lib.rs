@@ -43,7 +43,7 @@ mod tlv;
 mod transaction;
 
 pub use change::{WatchChange, WatchChanges};
-pub use collection::{CollectionType, Typed};
+pub use collection::{CollectionType, Typed, WithoutValue};
 pub use condition::{Comparison, Condition};
 pub use datagram::{
     DATAGRAM_BYTES_MAX, DATAGRAM_HEADER_BYTES, Datagram, DatagramFault, DatagramHeader,
@@ -58,7 +58,8 @@ pub use heartbeat::{
     HeartbeatKeyId, HeartbeatRole, HeartbeatStamp, SOFTWARE_VERSION_BYTES_MAX, SealedHeartbeat,
 };
 pub use hello::{
-    FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply,
+    FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE,
+    HELLO_VERSION, Hello, HelloReply,
 };
 pub use ids::{
     ClusterId, NodeId, ParseClusterIdError, RequestId, Revision, SessionId, SessionToken,

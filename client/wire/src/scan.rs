@@ -2,11 +2,11 @@
 //!
 //! Entry: key length u16, value length u32, revision u64, key, value. A keys-only scan has value
 //! length 0. The list has no count: it ends with the value. The first byte of the value length is
-//! the type of a collection, if it is 2 or more.
+//! the type of an entry without a value, if it is 2 or more.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::{CollectionType, Revision, ScanFault, Typed};
+use crate::{Revision, ScanFault, Typed, WithoutValue};
 
 /// The first key after all keys with `prefix`; `None` if the prefix is empty or all 0xFF.
 pub fn key_after_prefix(prefix: &[u8]) -> Option<Bytes> {
@@ -48,10 +48,11 @@ impl ScanEntry<'_> {
     ///
     /// # Panics
     /// When the key or value is longer than the data model allows.
-    pub fn encode_typed(&self, collection: Option<CollectionType>, out: &mut BytesMut) {
+    pub fn encode_typed(&self, without_value: Option<WithoutValue>, out: &mut BytesMut) {
         let value_bytes = u32::try_from(self.value.len()).expect("values are at most 16 MiB");
         out.put_u16(u16::try_from(self.key.len()).expect("keys are at most 32 KiB"));
-        out.put_u32(collection.map_or(0, |collection| (collection as u32) << 24) | value_bytes);
+        let kind = without_value.map_or(0, WithoutValue::to_byte);
+        out.put_u32(u32::from(kind) << 24 | value_bytes);
         out.put_u64(self.revision.get());
         out.put_slice(self.key);
         out.put_slice(self.value);
@@ -89,7 +90,7 @@ impl<'a> ScanEntries<'a> {
         }
         let found = self
             .split()
-            .filter(|(_, collection)| is_typed || collection.is_none());
+            .filter(|(_, without_value)| is_typed || without_value.is_none());
         if found.is_none() {
             self.rest = &[];
         }
@@ -99,11 +100,11 @@ impl<'a> ScanEntries<'a> {
     fn split(&mut self) -> Option<Typed<ScanEntry<'a>>> {
         let (key_bytes, rest) = self.rest.split_first_chunk()?;
         let (&[kind, high, middle, low], rest) = rest.split_first_chunk()?;
-        let (collection, highest) = match kind {
+        let (without_value, highest) = match kind {
             // A value of exactly 16 MiB.
             1 if [high, middle, low] == [0; 3] => (None, 1),
             0 => (None, 0),
-            kind => (Some(CollectionType::from_byte(kind)?), 0),
+            kind => (Some(WithoutValue::from_byte(kind)?), 0),
         };
         let (revision, rest) = rest.split_first_chunk()?;
         let key_bytes = usize::from(u16::from_be_bytes(*key_bytes));
@@ -116,7 +117,7 @@ impl<'a> ScanEntries<'a> {
             value,
             revision: Revision::new(u64::from_be_bytes(*revision)),
         };
-        Some((entry, collection))
+        Some((entry, without_value))
     }
 }
 

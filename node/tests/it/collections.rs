@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_client::{
-    Client, ClientError, CollectionType, Condition, Expiry, Operation, ScanOptions, Status,
-    Transaction, WatchOptions,
+    Client, ClientError, CollectionType, Condition, Content, Expiry, Operation, ScanOptions,
+    Status, Transaction, WatchOptions,
 };
 use kelp_node::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{
-    ExtendedRequest, RedisCommands, Request, RequestId, Session, SessionAction, SessionId,
-    VALUE_BYTES_MAX, Watch, WatchChanges, WriteOptions, encode_extended,
+    ExtendedRequest, RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction,
+    SessionId, VALUE_BYTES_MAX, Watch, WriteOptions, encode_extended,
 };
 
 use crate::cluster::{ClusterOptions, TestCluster, assert_refused, eventually_async, long_timeout};
@@ -185,35 +185,59 @@ async fn only_requests_for_the_value_of_a_collection_are_refused() -> Result<(),
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn scans_and_watches_show_collections_only_to_clients_that_ask() -> Result<(), ClientError> {
+async fn a_caller_that_takes_no_collection_gets_an_error() -> Result<(), ClientError> {
     let cluster = TestCluster::start(1);
     let client = cluster.client(0);
     let start = client.put("a", "v").await?.revision;
     run(&client, "DEL a; HSET b f v; SET c v; RPUSH d e").await;
-    let (hash, list) = (Some(CollectionType::Hash), Some(CollectionType::List));
+    let contents = [
+        Content::Collection(CollectionType::Hash),
+        Content::Value("v".into()),
+        Content::Collection(CollectionType::List),
+    ];
+    let no_value = Some(ClientError::NoValue {
+        key: "b".into(),
+        type_name: "hash",
+    });
 
     let mut scan = client.scan(ScanOptions::default());
-    let plain = scan.clone().next_page().await?.unwrap().records;
-    assert!(plain.iter().map(|record| &record.key).eq(["c"]));
-    let typed = scan.next_typed_page().await?.unwrap();
-    let typed: Vec<_> = typed
-        .iter()
-        .map(|(record, kind)| (record.value.len(), *kind))
-        .collect();
-    assert_eq!(typed, [(0, hash), (1, None), (0, list)]);
-
+    assert_eq!(scan.next_page().await.err(), no_value);
+    let entries = scan.entries().await?.into_iter();
+    assert!(entries.map(|entry| entry.content).eq(contents.clone()));
     let mut watch = client.watch(WatchOptions::prefix("").after(start));
-    let (changes, _) = watch.try_next_typed().await?;
-    let kinds: Vec<_> = changes.iter().map(|(_, kind)| *kind).collect();
-    assert_eq!(kinds, [None, hash, None, list]);
-    let plain = Watch {
+    assert_eq!(watch.next().await.err(), no_value);
+    let events = watch.next_events().await?.events.into_iter();
+    let expected = [None].into_iter().chain(contents.map(Some));
+    assert!(events.map(|event| event.content).eq(expected));
+
+    let options = long_timeout();
+    let plain = Request::Watch(Watch {
         is_prefix: true,
         after: Some(start),
         ..Watch::default()
+    });
+    assert_refused(
+        client.call(plain, &options).await,
+        Status::RevisionGone,
+        "holds a hash",
+    );
+    let plain = |keys_only| {
+        Request::Scan(Scan {
+            keys_only,
+            ..Scan::default()
+        })
     };
-    let reply = client.call(Request::Watch(plain), &long_timeout()).await?;
-    let gone = WatchChanges::new(&reply.value).map(|change| change.unwrap().is_gone);
-    assert!(gone.eq([true, true, false, true]));
+    assert_refused(
+        client.call(plain(false), &options).await,
+        Status::BadRequest,
+        "holds a hash",
+    );
+    let page = client.call(plain(true), &options).await?.value;
+    assert!(
+        ScanEntries::new(&page)
+            .map(|entry| entry.unwrap().key[0])
+            .eq(*b"bcd")
+    );
     Ok(())
 }
 
@@ -232,18 +256,42 @@ async fn strings_in_segments_are_plain_values_up_to_the_limit() -> Result<(), Cl
         refusal.starts_with("too_large") && refusal.contains("536870912 bytes"),
         "{refusal}"
     );
-    for (keys_only, expected) in [(false, &[1, 100_001, 1][..]), (true, &[0; 4])] {
-        let mut scan = client.scan(ScanOptions {
-            keys_only,
-            ..ScanOptions::default()
-        });
-        let records = scan.next_page().await?.unwrap().records;
-        let lengths: Vec<_> = records.iter().map(|record| record.value.len()).collect();
-        assert_eq!(lengths, expected);
-    }
+    let plain = |value: Bytes| Content::Value(value);
+    let entries = client
+        .scan(ScanOptions::default())
+        .entries()
+        .await?
+        .into_iter();
+    let expected = [
+        plain("v".into()),
+        plain(value("xy")),
+        Content::OmittedValue,
+        plain("v".into()),
+    ];
+    assert!(entries.map(|entry| entry.content).eq(expected));
+    let mut keys = client.scan(ScanOptions {
+        keys_only: true,
+        ..ScanOptions::default()
+    });
+    assert_eq!(keys.next_page().await?.unwrap().records.len(), 4);
+
     let mut watch = client.watch(WatchOptions::prefix("").after(start));
-    let changes = watch.next().await?.changes.into_iter();
-    let expected = [Some(value("x")), None, Some(value("xy")), Some("v".into())];
-    assert!(changes.map(|change| change.value).eq(expected));
+    let events = watch.next_events().await?.events.into_iter();
+    let expected = [
+        plain(value("x")),
+        Content::OmittedValue,
+        plain(value("xy")),
+        plain("v".into()),
+    ];
+    assert!(events.map(|event| event.content).eq(expected.map(Some)));
+
+    for line in ["APPEND b z", "EXPIRE b 1000", "SETRANGE b 0 w", "DEL b"] {
+        run(&client, line).await;
+    }
+    let events = watch.next_events().await?.events.into_iter();
+    let expected = vec![Some(Content::OmittedValue); 3]
+        .into_iter()
+        .chain([None]);
+    assert!(events.map(|event| event.content).eq(expected));
     Ok(())
 }

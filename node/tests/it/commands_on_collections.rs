@@ -1,10 +1,12 @@
 //! `kelp redis`, and the commands about keys on collections and in other databases.
 
 use std::fmt::Write as _;
+use std::io::Read as _;
+use std::process::{Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{TestCluster, assert_has};
+use crate::cluster::{TestCluster, assert_has, block_on};
 use crate::terminal::Terminal;
 
 /// `text` for each number below `count`, which takes the place of `#`.
@@ -55,6 +57,66 @@ fn get_shows_every_element_of_every_type() {
         "[\"199\",\"200\"]\n"
     );
     kelp.check("redis INCR l", 2, "WRONGTYPE");
+}
+
+/// The output of `kelp get jobs`, if a job is popped while it waits for its reader.
+fn get_beside_a_pop(count: usize, bytes: usize) -> Output {
+    let cluster = TestCluster::start(1);
+    let kelp = cluster.kelp().with_long_timeout();
+    kelp.succeeds("redis RPUSH jobs first");
+    let (client, job) = (cluster.client(0), "j".repeat(bytes));
+    block_on(async {
+        for jobs in vec![&job[..]; count].chunks((1_usize << 20).div_ceil(bytes)) {
+            let words = ["RPUSH", "jobs"].iter().chain(jobs);
+            client
+                .command_with::<()>(words, &crate::cluster::long_timeout())
+                .await
+                .unwrap();
+        }
+    });
+    let mut get = kelp.command("get jobs");
+    let mut get = get
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    get.stdout
+        .as_mut()
+        .unwrap()
+        .read_exact(&mut [0; 6])
+        .unwrap();
+    kelp.succeeds("redis LPOP jobs");
+    get.wait_with_output().unwrap()
+}
+
+#[test]
+fn get_shows_a_list_as_it_was_at_one_time_or_fails() {
+    let output = get_beside_a_pop(5_000, 99);
+    assert!(output.status.success());
+    assert_eq!(output.stdout.len(), 5_000 * 100);
+    // Seventeen of these are more than a reply.
+    let output = get_beside_a_pop(17, 3 << 20);
+    assert_eq!(output.status.code(), Some(5));
+    assert_has(
+        &String::from_utf8_lossy(&output.stderr),
+        "has changed meanwhile",
+    );
+}
+
+#[test]
+fn scan_and_watch_name_a_string_whose_value_is_too_long() {
+    let cluster = TestCluster::start(1);
+    let kelp = cluster.kelp().with_long_timeout();
+    kelp.succeeds("redis SETBIT bits 200000000 1");
+    assert_eq!(kelp.succeeds("scan"), "bits\t\ttype=string\n");
+    kelp.check("scan -o raw", 2, "'bits' holds a very long string");
+    assert_eq!(
+        kelp.succeeds("watch bits --after 1 --count 1"),
+        "string\tbits\n"
+    );
+    let change = kelp.succeeds("watch bits --after 1 --count 1 -o json");
+    assert_eq!(change, kelp.succeeds("scan -o json"));
+    assert_has(&change, r#""type":"string""#);
 }
 
 #[test]

@@ -125,6 +125,30 @@ async fn a_copy_that_is_built_by_watching_survives_its_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_watch_after_a_scan_has_the_changes_between_its_pages() {
+    let cluster = TestCluster::start(1);
+    let client = cluster.client(0);
+    let both = [Operation::put("a", "old"), Operation::put("b", "old")];
+    client.batch(&both).await.expect("executed");
+    let mut scan = client.scan(ScanOptions {
+        page_records_max: Some(1),
+        ..ScanOptions::default()
+    });
+    scan.next_entries().await.expect("served");
+    let between = client.put("a", "new").await.expect("executed").revision;
+    assert_eq!(scan.entries().await.expect("served").len(), 1);
+    let last = client.put("b", "new").await.expect("executed").revision;
+    let mut watch = client.watch(WatchOptions {
+        after: scan.revision(),
+        ..WatchOptions::prefix("")
+    });
+    assert_eq!(
+        changes(&mut watch).await,
+        [written("a", "new", between), written("b", "new", last)]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_revision_that_the_cluster_never_had_is_an_error() {
     let cluster = TestCluster::start(1);
     let client = cluster.client(0);

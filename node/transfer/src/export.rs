@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
-use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed};
+use kelp_client::{Client, Content, Entry, RequestOptions, ScanOptions, ScanRange};
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::words::for_shell;
@@ -61,7 +61,7 @@ const READERS_MAX: usize = 32;
 const NAMED_MAX: u64 = 20;
 
 /// A scanned key with its expiry time, if that is exported.
-type ExportedKey = (Typed<ScanRecord>, Option<u64>);
+type ExportedKey = (Entry, Option<u64>);
 
 /// Exports to the end, or until a signal or an error stops it.
 pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
@@ -301,12 +301,16 @@ impl Export<'_> {
         let mut long_strings = LongStrings::new(self.client, &options);
         let (mut scan, mut is_done) = (self.client.scan(options), false);
         while !is_done {
-            let page = scan.next_typed_page().await?;
+            let mut page = scan.next_entries().await?;
+            if let Some(page) = &mut page {
+                // `long_strings` finds these, also on a node that does not list them.
+                page.retain(|entry| entry.content != Content::OmittedValue);
+            }
             let missing = long_strings.missing_from(page.as_deref()).await?;
             is_done = page.is_none();
             let mut rest = page.unwrap_or_default();
             for key in missing {
-                let later = rest.split_off(rest.partition_point(|(record, _)| record.key < key));
+                let later = rest.split_off(rest.partition_point(|record| record.key < key));
                 self.page(std::mem::replace(&mut rest, later), output)
                     .await?;
                 self.long_string(&key, output).await?;
@@ -318,11 +322,7 @@ impl Export<'_> {
         Ok(())
     }
 
-    async fn page(
-        &self,
-        page: Vec<Typed<ScanRecord>>,
-        output: &mut Output<'_>,
-    ) -> Result<(), Failure> {
+    async fn page(&self, page: Vec<Entry>, output: &mut Output<'_>) -> Result<(), Failure> {
         let found = if self.has_deadlines {
             with_deadlines(self.client, &self.request, page).await?
         } else {
@@ -370,21 +370,23 @@ impl Export<'_> {
     }
 
     async fn records(&self, found: &[ExportedKey], output: &mut Output<'_>) -> Result<(), Failure> {
-        let readers = found.iter().filter_map(|((record, kind), _)| {
-            let kind = kind.filter(|_| self.format == Format::Jsonl)?;
+        let readers = found.iter().filter_map(|(record, _)| {
+            let kind = record
+                .content
+                .collection()
+                .filter(|_| self.format == Format::Jsonl)?;
             let reader = CollectionReader::open(self.client, record, kind, self.has_deadlines);
             Some(reader)
         });
         let mut readers = try_join_all(readers).await?.into_iter();
-        for ((record, kind), expires_ms) in found {
-            let ScanRecord { key, value, .. } = record;
-            match kind.map(|kind| (kind, readers.next())) {
-                Some((_, Some(reader))) => self.parts(key, *expires_ms, reader, output).await?,
-                Some((kind, None)) => output.omit(key, kind.name()),
-                None => {
-                    encode(self.format, key, value, *expires_ms, &mut output.lines);
-                    output.buffered.records += 1;
-                }
+        for (Entry { key, content, .. }, expires_ms) in found {
+            if let Some(value) = content.value() {
+                encode(self.format, key, value, *expires_ms, &mut output.lines);
+                output.buffered.records += 1;
+            } else if let Some(reader) = readers.next() {
+                self.parts(key, *expires_ms, reader, output).await?;
+            } else {
+                output.omit(key, content.type_name());
             }
             output.buffered.last = Some(key.clone());
         }

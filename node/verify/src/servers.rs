@@ -289,10 +289,10 @@ impl Servers {
                 request: self.options(),
                 ..ScanOptions::default()
             });
-            while let Some(page) = scan.next_typed_page().await? {
+            while let Some(page) = scan.next_entries().await? {
                 let deletes: Vec<_> = page
                     .iter()
-                    .map(|(record, _)| Operation::delete(&record.key))
+                    .map(|entry| Operation::delete(&entry.key))
                     .collect();
                 if !deletes.is_empty() {
                     client.batch_with(&deletes, &self.options()).await?;

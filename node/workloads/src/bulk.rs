@@ -148,13 +148,14 @@ impl Bulk {
         let [run, own, counter] = ["", NAME, COUNTER].map(|key| env.target().key(key));
         let (mut found, mut sum) = (BTreeMap::new(), "0".to_owned());
         let mut scan = client(env, &[node], LONG_TIMEOUT).scan(ScanOptions::default());
-        while let Some(page) = scan.next_typed_page().await? {
-            for (record, _) in page {
+        while let Some(page) = scan.next_entries().await? {
+            for record in page {
+                let value = record.content.value().cloned().unwrap_or_default();
                 if record.key == counter {
-                    sum = record.value.escape_ascii().to_string();
+                    sum = value.escape_ascii().to_string();
                 } else if record.key.starts_with(&own) || !record.key.starts_with(&run) {
                     // A copy, because the key shares the memory of its page.
-                    found.insert(Bytes::copy_from_slice(&record.key), xxh3_64(&record.value));
+                    found.insert(Bytes::copy_from_slice(&record.key), xxh3_64(&value));
                 }
             }
         }

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use kelp_wire::{
     CollectionType, Decode, ExtendedRequest, FrameLimits, REDIS_COMMANDS_BYTES_MAX, RedisCommands,
     RequestId, Revision, Scan, ScanEntries, ScanEntry, Status, Watch, WatchChange, WatchChanges,
-    WriteOptions, decode_extended, decode_request, encode_extended,
+    WithoutValue, WriteOptions, decode_extended, decode_request, encode_extended,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -50,12 +50,21 @@ fn extended_forms_keep_their_bytes_and_plain_decoders_refuse_them() {
         is_gone: true,
         entry,
     };
-    let (mut bytes, hash) = (BytesMut::new(), Some(CollectionType::Hash));
-    change.encode_typed(hash, &mut bytes);
-    writeln!(text, "change_of_hash {bytes:x}").unwrap();
-    assert!(WatchChanges::new(&bytes).typed().eq([Ok((change, hash))]));
-    assert!(WatchChanges::new(&bytes).next().unwrap().is_err());
-    assert!(ScanEntries::new(&bytes[1..]).next().unwrap().is_err());
+    for kind in [
+        WithoutValue::Collection(CollectionType::Hash),
+        WithoutValue::String,
+    ] {
+        let mut bytes = BytesMut::new();
+        change.encode_typed(Some(kind), &mut bytes);
+        writeln!(text, "change_of_{} {bytes:x}", kind.name()).unwrap();
+        assert!(
+            WatchChanges::new(&bytes)
+                .typed()
+                .eq([Ok((change, Some(kind)))])
+        );
+        assert!(WatchChanges::new(&bytes).next().unwrap().is_err());
+        assert!(ScanEntries::new(&bytes[1..]).next().unwrap().is_err());
+    }
     assert_eq!(text, include_str!("../../testdata/v1/extended.txt"));
 }
 

@@ -66,7 +66,7 @@ async fn delete_all(
         Err(ClientError::Refused { message, .. }) if message.starts_with("CROSSSLOT") => {
             let words = [b"DEL".as_slice()].into_iter().chain(keys.iter().copied());
             client
-                .command::<()>(words)
+                .command_with::<()>(words, request)
                 .await
                 .map_err(|error| match error {
                     RedisError::Client(error) => Failure::from(&error),

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::{CollectionType, Record};
+use kelp_client::Record;
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
@@ -29,6 +29,7 @@ const EXAMPLES: &str = "\
 Prints the exact bytes of the value and a line feed; -o raw omits the line feed.
 Exit code 1: no such key. By default the read sees every acknowledged write, on any node.
 A Redis collection is shown with one line for each element, and tabs between its columns.
+One that is too large for one read, and changes between its reads, ends with exit code 5.
 
 Examples:
   kelp get greeting
@@ -56,13 +57,10 @@ pub(crate) fn run(args: GetArgs, context: Context<'_>) -> Result<Exit, Failure> 
         };
         match target.output {
             OutputFormat::Table => collection.print_lines().await,
-            OutputFormat::Json => {
-                let head = client.head(key, options).await?;
-                collection
-                    .print_json(&head.ok_or_else(|| absent(key))?)
-                    .await
+            OutputFormat::Json => collection.print_json().await,
+            OutputFormat::Raw => {
+                Err(not_plain(key, kind.name()).hint("without `-o raw`, its elements are shown"))
             }
-            OutputFormat::Raw => Err(not_plain(key, kind)),
         }
     })?;
     Ok(Exit::Done)
@@ -73,13 +71,17 @@ pub(crate) fn absent(key: &[u8]) -> Failure {
     Failure::new(Exit::Negative, format!("no key '{}'", escape(key)))
 }
 
-fn not_plain(key: &[u8], kind: CollectionType) -> Failure {
-    let text = format!(
-        "'{}' holds a {}, not a plain value",
-        escape(key),
-        kind.name()
-    );
-    Failure::usage(text).hint("without `-o raw`, its elements are shown")
+/// The error for a key whose value `-o raw` cannot print.
+pub(super) fn not_plain(key: &[u8], type_name: &str) -> Failure {
+    let long = if type_name == "string" {
+        "very long "
+    } else {
+        ""
+    };
+    Failure::usage(format!(
+        "'{}' holds a {long}{type_name}, not a plain value",
+        escape(key)
+    ))
 }
 
 fn printed(key: &[u8], record: &Record, output: OutputFormat) -> Vec<u8> {

@@ -8,13 +8,14 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use clap::Args;
-use kelp_client::{CollectionType, Revision, ScanOptions, ScanRange, ScanRecord};
+use kelp_client::{Entry, Revision, ScanOptions, ScanRange};
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::DataArgs;
+use super::get::not_plain;
 use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
@@ -54,7 +55,8 @@ const EXAMPLES: &str = "\
 Prints one record per line: key, tab, value, escaped with \\t \\n \\r \\\\ and \\xHH. -o json
 prints one object per line; -o raw prints only the unescaped values. Scans are read in pages, so
 they do not block the cluster. Without --snapshot, concurrent writes may or may not appear.
-A Redis collection has no value, and a third column such as type=hash.
+A Redis collection, and a string over the limit of a value, has no value and a third column such
+as type=hash. -o raw ends at such a key, with exit code 2.
 
 Examples:
   kelp scan                              everything
@@ -80,13 +82,15 @@ pub(crate) fn run(args: ScanArgs, context: Context<'_>) -> Result<Exit, Failure>
     block_on(async {
         let mut scan = target.client()?.scan(options);
         let mut output = BufWriter::new(terminal::Output);
-        while let Some(page) = scan.next_typed_page().await? {
-            for (record, collection) in &page {
-                let (format, keys_only) = (target.output, args.keys_only);
-                let written = match collection {
-                    Some(kind) => write_collection(&mut output, record, *kind, format, keys_only),
-                    None => write_record(&mut output, record, format, keys_only),
-                };
+        while let Some(page) = scan.next_entries().await? {
+            for entry in &page {
+                let is_raw_value = target.output == OutputFormat::Raw && !args.keys_only;
+                if is_raw_value && entry.content.value().is_none() {
+                    output.flush().map_err(|error| Failure::output(&error))?;
+                    let failure = not_plain(&entry.key, entry.content.type_name());
+                    return Err(failure.hint("without `-o raw`, such keys are listed"));
+                }
+                let written = write_entry(&mut output, entry, target.output, args.keys_only);
                 written.map_err(|error| Failure::output(&error))?;
             }
             output.flush().map_err(|error| Failure::output(&error))?;
@@ -108,64 +112,37 @@ fn range(start: Option<OsString>, end: Option<OsString>, prefix: Option<OsString
     }
 }
 
-fn write_collection(
+/// The object of a key that has no value to show.
+pub(super) fn typed_json(key: &[u8], revision: Revision, type_name: &str) -> String {
+    json!({ "key": JsonBytes::of(key), "revision": revision.get(), "type": type_name }).to_string()
+}
+
+fn write_entry(
     output: &mut impl Write,
-    record: &ScanRecord,
-    kind: CollectionType,
+    entry: &Entry,
     format: OutputFormat,
     keys_only: bool,
 ) -> io::Result<()> {
-    let (key, name) = (escape(&record.key), kind.name());
-    match format {
-        OutputFormat::Json => writeln!(
-            output,
-            "{}",
-            collection_json(&record.key, record.revision, kind)
-        ),
-        _ if keys_only => write_record(output, record, format, true),
-        OutputFormat::Table => writeln!(output, "{key}\t\ttype={name}"),
-        OutputFormat::Raw => {
-            terminal::message(format!(
-                "the {name} '{key}' is omitted: it has no plain value"
-            ));
-            Ok(())
+    let (key, type_name) = (&entry.key, entry.content.type_name());
+    match (format, entry.content.value()) {
+        (OutputFormat::Json, None) => {
+            writeln!(output, "{}", typed_json(key, entry.revision, type_name))
         }
-    }
-}
-
-pub(super) fn collection_json(key: &[u8], revision: Revision, kind: CollectionType) -> String {
-    json!({ "key": JsonBytes::of(key), "revision": revision.get(), "type": kind.name() })
-        .to_string()
-}
-
-fn write_record(
-    output: &mut impl Write,
-    record: &ScanRecord,
-    format: OutputFormat,
-    keys_only: bool,
-) -> io::Result<()> {
-    match (format, keys_only) {
-        (OutputFormat::Table, false) => {
-            writeln!(output, "{}\t{}", escape(&record.key), escape(&record.value))
-        }
-        (OutputFormat::Table, true) => writeln!(output, "{}", escape(&record.key)),
-        (OutputFormat::Raw, keys_only) => {
-            output.write_all(if keys_only {
-                &record.key
-            } else {
-                &record.value
-            })?;
-            output.write_all(b"\n")
-        }
-        (OutputFormat::Json, keys_only) => {
-            let mut line = json!({
-                "key": JsonBytes::of(&record.key),
-                "revision": record.revision.get(),
-            });
+        (OutputFormat::Json, Some(value)) => {
+            let mut line = json!({ "key": JsonBytes::of(key), "revision": entry.revision.get() });
             if !keys_only {
-                line["value"] = json!(JsonBytes::of(&record.value));
+                line["value"] = json!(JsonBytes::of(value));
             }
             writeln!(output, "{line}")
+        }
+        (OutputFormat::Table, _) if keys_only => writeln!(output, "{}", escape(key)),
+        (OutputFormat::Table, Some(value)) => {
+            writeln!(output, "{}\t{}", escape(key), escape(value))
+        }
+        (OutputFormat::Table, None) => writeln!(output, "{}\t\ttype={type_name}", escape(key)),
+        (OutputFormat::Raw, value) => {
+            output.write_all(value.filter(|_| !keys_only).unwrap_or(key))?;
+            output.write_all(b"\n")
         }
     }
 }

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use bytes::Bytes;
 use clap::Args;
 use kelp_client::{
-    Change, ClientError, CollectionType, Revision, Status, Watch, WatchOptions, WatchedKeys,
+    ClientError, Content, Event, Events, Revision, Status, Watch, WatchOptions, WatchedKeys,
 };
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::json_bytes::JsonBytes;
@@ -15,7 +15,7 @@ use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::DataArgs;
-use super::scan::collection_json;
+use super::scan::typed_json;
 use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
@@ -43,7 +43,8 @@ tab-separated and escaped as in `kelp scan`. -o json prints one object per line 
 revision; a null value means a deletion. The watch survives node failures. When interrupted, it
 prints the --after N that resumes without a gap. History is limited: if N is too old, or ahead
 of the cluster, the exit code is 5 and you must read all keys again. A changed Redis collection is
-shown as its type and key, as in `hash KEY`.
+shown as its type and key, as in `hash KEY`. So is a large string whose value is over the limit
+or was overwritten since.
 
 Examples:
   kelp watch leader
@@ -93,7 +94,7 @@ async fn print(
     let mut is_waiting = false;
     let pool = BlockingPool::default();
     while left > 0 {
-        let (changes, revision) = match watch.try_next_typed().await {
+        let Events { events, revision } = match watch.try_next().await {
             Ok(next) => next,
             Err(error @ ClientError::Unavailable { .. }) if printed.is_some() => {
                 if !is_waiting {
@@ -120,10 +121,8 @@ async fn print(
             is_waiting = false;
         }
         let wanted = usize::try_from(left).unwrap_or(usize::MAX);
-        let lines = changes.iter().take(wanted);
-        let lines: Vec<String> = lines
-            .map(|(change, collection)| typed_line(change, *collection, format))
-            .collect();
+        let lines = events.iter().take(wanted);
+        let lines: Vec<String> = lines.map(|event| line(event, format)).collect();
         left -= u64::try_from(lines.len()).expect("a length of memory fits");
         if !lines.is_empty() {
             let written = pool.run(move || terminal::data(lines.concat().as_bytes()));
@@ -134,23 +133,21 @@ async fn print(
     Ok(Exit::Done)
 }
 
-fn typed_line(change: &Change, collection: Option<CollectionType>, output: OutputFormat) -> String {
-    match (collection, output) {
-        (None, _) => line(change, output),
-        (Some(kind), OutputFormat::Json) => {
-            collection_json(&change.key, change.revision, kind) + "\n"
-        }
-        (Some(kind), _) => format!("{}\t{}\n", kind.name(), escape(&change.key)),
-    }
-}
-
-fn line(change: &Change, output: OutputFormat) -> String {
+fn line(change: &Event, output: OutputFormat) -> String {
     let key = &change.key;
-    match (output, &change.value) {
+    let value = match (&change.content, output) {
+        (None, _) => None,
+        (Some(Content::Value(value)), _) => Some(&value[..]),
+        (Some(content), OutputFormat::Json) => {
+            return typed_json(key, change.revision, content.type_name()) + "\n";
+        }
+        (Some(content), _) => return format!("{}\t{}\n", content.type_name(), escape(key)),
+    };
+    match (output, value) {
         (OutputFormat::Json, value) => {
             let line = json!({
                 "key": JsonBytes::of(key),
-                "value": value.as_deref().map(JsonBytes::of),
+                "value": value.map(JsonBytes::of),
                 "revision": change.revision.get(),
             });
             format!("{line}\n")
@@ -166,9 +163,9 @@ mod tests {
 
     #[test]
     fn a_change_is_one_line_whatever_its_bytes() {
-        let change = |value: Option<&'static [u8]>| Change {
+        let change = |value: Option<&'static [u8]>| Event {
             key: Bytes::from_static(b"a\tb"),
-            value: value.map(Bytes::from_static),
+            content: value.map(Bytes::from_static).map(Content::Value),
             revision: Revision::new(65_536),
         };
         let written = change(Some(b"1\n2"));

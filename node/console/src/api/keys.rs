@@ -167,14 +167,10 @@ impl Named {
         Self {
             key: JsonBytes::of(key),
             key64: URL_SAFE_NO_PAD.encode(key),
-            r#type: type_name(collection),
+            r#type: collection.map_or("string", CollectionType::name),
             revision: revision.get().to_string(),
         }
     }
-}
-
-fn type_name(collection: Option<CollectionType>) -> &'static str {
-    collection.map_or("string", CollectionType::name)
 }
 
 /// Reads `bytes` as the body of a change and as a cursor, for fuzzing.

@@ -8,6 +8,7 @@
 //! ```
 
 mod answer;
+mod entry_types;
 mod in_process;
 mod needs;
 mod read;

@@ -5,7 +5,7 @@ use kelp_client::{ClientError, Operation, Outcome, ScanOptions, Transaction, Wat
 use kelp_raft::SIZES_FEATURES;
 use kelp_wire::{
     FEATURE_LARGE_VALUES, Hello, LARGE_VALUE_BYTES_MAX, Request, Revision, Scan, ScanEntries,
-    Status, VALUE_BYTES_MAX, Watch, WatchChanges,
+    Status, VALUE_BYTES_MAX, Watch,
 };
 
 use super::*;
@@ -132,23 +132,37 @@ fn a_released_client_gets_an_error_for_a_large_key_alone() {
     assert_eq!(refused.status, Status::TooLarge);
     assert!(refused.text().ends_with("limit of 8388608"));
     assert_eq!(old.ask(&get(3, b"c")).status, Status::Ok);
-    for (keys_only, expected) in [(false, "ac"), (true, "abc")] {
-        let scan = Scan {
-            keys_only,
-            ..Scan::default()
-        };
-        let page = old.ask(&request(4, &Request::Scan(scan))).value;
-        let keys = ScanEntries::new(&page).map(|entry| entry.unwrap().key[0]);
-        assert!(keys.eq(expected.bytes()));
-    }
-    let watch = Watch {
-        is_prefix: true,
-        after: Some(Revision::new(1)),
-        ..Watch::default()
+    let scan = |keys_only| {
+        request(
+            4,
+            &Request::Scan(Scan {
+                keys_only,
+                ..Scan::default()
+            }),
+        )
     };
-    let changes = old.ask(&request(5, &Request::Watch(watch))).value;
-    let gone = WatchChanges::new(&changes).map(|change| change.unwrap().is_gone);
-    assert!(gone.eq([false, true, false]));
+    let page = old.ask(&scan(true)).value;
+    assert!(
+        ScanEntries::new(&page)
+            .map(|entry| entry.unwrap().key[0])
+            .eq(*b"abc")
+    );
+    let watch = request(
+        5,
+        &Request::Watch(Watch {
+            is_prefix: true,
+            after: Some(Revision::new(1)),
+            ..Watch::default()
+        }),
+    );
+    for (frame, status) in [
+        (scan(false), Status::TooLarge),
+        (watch, Status::RevisionGone),
+    ] {
+        let refused = old.ask(&frame);
+        assert_eq!(refused.status, status);
+        assert!(refused.text().ends_with("upgrade the client"));
+    }
 }
 
 #[test]

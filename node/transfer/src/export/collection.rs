@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use kelp_client::{Client, ClientError, CollectionType, RequestOptions, ScanRecord, Status};
+use kelp_client::{Client, ClientError, CollectionType, Entry, RequestOptions, Status};
 use kelp_redis::Reply;
 
 use crate::record::collection::{Element, Part, command};
@@ -32,7 +32,7 @@ enum Step {
 
 pub(super) struct CollectionReader<'a> {
     client: &'a Client,
-    record: &'a ScanRecord,
+    record: &'a Entry,
     kind: CollectionType,
     has_deadlines: bool,
     steps: VecDeque<Step>,
@@ -50,7 +50,7 @@ impl<'a> CollectionReader<'a> {
     /// Reads the first part.
     pub(super) async fn open(
         client: &'a Client,
-        record: &'a ScanRecord,
+        record: &'a Entry,
         kind: CollectionType,
         has_deadlines: bool,
     ) -> Result<Self, ClientError> {

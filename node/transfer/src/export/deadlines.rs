@@ -1,7 +1,7 @@
 //! Fetches the expiry of each exported key separately, because scan pages do not include it.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kelp_client::{Client, ClientError, Record, RequestOptions, ScanRecord, Typed};
+use kelp_client::{Client, ClientError, Content, Entry, Record, RequestOptions};
 use kelp_seams::{Clock as _, SystemClock};
 
 use super::ExportedKey;
@@ -14,7 +14,7 @@ const REQUESTS_MAX: usize = 256;
 pub(super) async fn with_deadlines(
     client: &Client,
     request: &RequestOptions,
-    records: Vec<Typed<ScanRecord>>,
+    records: Vec<Entry>,
 ) -> Result<Vec<ExportedKey>, ClientError> {
     let lookups = records
         .into_iter()
@@ -27,7 +27,7 @@ pub(super) async fn with_deadlines(
 async fn with_deadline(
     client: &Client,
     request: &RequestOptions,
-    (mut record, mut collection): Typed<ScanRecord>,
+    mut record: Entry,
 ) -> Result<Option<ExportedKey>, ClientError> {
     let Some(mut found) = client.head(&record.key, request).await? else {
         return Ok(None);
@@ -35,7 +35,7 @@ async fn with_deadline(
     let mut expires = expiry_of(&found);
     if found.revision != record.revision {
         let newer = client.get_with(&record.key, request).await;
-        collection = newer.as_ref().err().and_then(ClientError::wrong_type);
+        let collection = newer.as_ref().err().and_then(ClientError::wrong_type);
         if collection.is_none() {
             let Some(newer) = newer? else {
                 return Ok(None);
@@ -43,10 +43,10 @@ async fn with_deadline(
             expires = expiry_of(&newer);
             found = newer;
         }
-        record.value = found.value;
+        record.content = collection.map_or(Content::Value(found.value), Content::Collection);
         record.revision = found.revision;
     }
-    Ok(Some(((record, collection), expires)))
+    Ok(Some((record, expires)))
 }
 
 /// In Unix milliseconds by this host's clock.

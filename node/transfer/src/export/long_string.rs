@@ -1,11 +1,11 @@
 //! Finds and reads the strings that are longer than a value may be, such as large bitmaps.
 //!
-//! A scan with values leaves them out, and one without lists them. So an export runs both.
+//! A node before 0.5.0 lists them only in a scan without values. So an export runs both.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use kelp_client::{Client, ClientError, Scan, ScanOptions, ScanRecord, Status, Typed};
+use kelp_client::{Client, ClientError, Entry, Scan, ScanOptions, Status};
 use kelp_redis::Reply;
 
 use crate::record::collection::{Element, Part, command};
@@ -45,11 +45,11 @@ impl<'a> LongStrings<'a> {
     /// The keys that were left out up to the end of the next page, or after the last one.
     pub(super) async fn missing_from(
         &mut self,
-        page: Option<&[Typed<ScanRecord>]>,
+        page: Option<&[Entry]>,
     ) -> Result<Vec<Bytes>, ClientError> {
         let end = match page.map(<[_]>::last) {
             Some(None) => return Ok(Vec::new()),
-            last => last.flatten().map(|(record, _)| &record.key),
+            last => last.flatten().map(|record| &record.key),
         };
         let mut missing = Vec::new();
         loop {
@@ -59,7 +59,7 @@ impl<'a> LongStrings<'a> {
             {
                 let found = page
                     .unwrap_or_default()
-                    .binary_search_by(|(own, _)| own.key.cmp(&key));
+                    .binary_search_by(|own| own.key.cmp(&key));
                 // Any other such key was written or removed between the two scans.
                 if found.is_err() && self.is_too_long(&key).await? {
                     missing.push(key);
@@ -68,12 +68,12 @@ impl<'a> LongStrings<'a> {
             if end.is_some_and(|end| self.last >= end) {
                 return Ok(missing);
             }
-            let Some(keys) = self.scan.next_typed_page().await? else {
+            let Some(keys) = self.scan.next_entries().await? else {
                 return Ok(missing);
             };
-            for (record, collection) in keys {
-                self.listed
-                    .extend(collection.is_none().then(|| record.key.clone()));
+            for record in keys {
+                let is_string = record.content.collection().is_none();
+                self.listed.extend(is_string.then(|| record.key.clone()));
                 self.last = record.key;
             }
         }

@@ -1,7 +1,7 @@
 //! Finds what an export leaves out by design: TTLs without `--deadlines`, and other databases.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kelp_client::{Client, ClientError, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed};
+use kelp_client::{Client, ClientError, Entry, RequestOptions, ScanOptions, ScanRange};
 
 /// A scan does not return TTLs, and asking for each would make a large export several times slower.
 const ASKED_KEYS_MAX: usize = 1_000;
@@ -22,19 +22,12 @@ pub(super) enum Ttls {
 }
 
 impl Ttls {
-    pub(super) async fn note(
-        &mut self,
-        client: &Client,
-        request: &RequestOptions,
-        page: &[Typed<ScanRecord>],
-    ) {
+    pub(super) async fn note(&mut self, client: &Client, request: &RequestOptions, page: &[Entry]) {
         let Self::None { asked } = *self else {
             return;
         };
         let first = &page[..page.len().min(ASKED_KEYS_MAX - asked)];
-        let heads = first
-            .iter()
-            .map(|(record, _)| client.head(&record.key, request));
+        let heads = first.iter().map(|record| client.head(&record.key, request));
         let heads = stream::iter(heads).buffered(PROBES_MAX);
         let has_ttl = heads.try_any(async |head| head.is_some_and(|own| own.time_left.is_some()));
         *self = match has_ttl.await {
@@ -73,7 +66,7 @@ pub(super) async fn other_databases(
             },
             ..ScanOptions::default()
         });
-        while let Some(page) = scan.next_typed_page().await? {
+        while let Some(page) = scan.next_entries().await? {
             if !page.is_empty() {
                 return Ok(Some(database.to_string()));
             }

@@ -1,8 +1,8 @@
 //! The values of changes to strings in segments, which are read from the state when a watcher asks.
 //!
 //! Apply keeps only their lengths, because a change of one bit must not copy megabytes. The value is
-//! still there unless a later change has overwritten or removed it. The watcher then gets only that
-//! later change. See docs/adr/0048.
+//! still there unless a later change has overwritten or removed it. The watcher then gets the
+//! change without a value, and the later change follows. See docs/adr/0048.
 
 use bytes::Bytes;
 use kelp_redis::Kind;
@@ -77,7 +77,7 @@ impl WholeChanges {
     }
 
     /// Reads the values, which may need the disk. Returns the changes, and the revision up to which
-    /// they are complete. A string that is too long has no value, and keeps its type.
+    /// they are complete. A string that is too long or was overwritten has no value, and keeps its type.
     ///
     /// # Errors
     /// The state cannot be read.
@@ -94,10 +94,8 @@ impl WholeChanges {
                     None => {}
                     Some(length) if length > self.value_bytes_max => change.value = None,
                     Some(length) => {
-                        (change.value, kind) = (self.view.value_after(&change, length)?, None);
-                        if change.value.is_none() {
-                            continue;
-                        }
+                        change.value = self.view.value_after(&change, length)?;
+                        kind = kind.filter(|_| change.value.is_none());
                     }
                 }
                 bytes += bytes_of(&change);

@@ -66,8 +66,8 @@ impl ScanRange {
 /// An iterator over the live records of a range, each with its user key.
 ///
 /// It reads ahead a little, may touch the disk, and ends after the first error. Collections are
-/// passed over like expired records, unless [`Scan::with_collections`] is called. So are strings over
-/// the limit of a value, unless [`Scan::keys_only`] is called.
+/// passed over like expired records, unless [`Scan::with_collections`] is called. Without that call
+/// or [`Scan::keys_only`], a string over the limit of a value is [`StateError::TooLarge`].
 pub struct Scan {
     view: StateView,
     /// `None` when there is nothing more to read.
@@ -75,6 +75,7 @@ pub struct Scan {
     has_collections: bool,
     values: Values,
     kind: Kind,
+    is_too_long: bool,
 }
 
 /// The values that a scan returns. The others are empty.
@@ -100,10 +101,12 @@ impl Scan {
             has_collections: false,
             values: Values::All,
             kind: Kind::String,
+            is_too_long: false,
         }
     }
 
-    /// Also yields collections. The value of one is its encoded body.
+    /// Also yields collections, whose value is their encoded body, and strings over the limit of a
+    /// value, whose value is empty.
     #[must_use]
     pub fn with_collections(self) -> Self {
         Self {
@@ -146,7 +149,7 @@ impl Scan {
         if kind != Kind::String && !self.has_collections {
             return Ok(None);
         }
-        self.kind = kind;
+        (self.kind, self.is_too_long) = (kind, false);
         if key.len() < 2 {
             return Err(StateError::corrupt(
                 key,
@@ -161,8 +164,14 @@ impl Scan {
         {
             record.value = Bytes::new();
         } else if form == Form::Segments {
-            record = match self.view.assemble(key, record) {
-                Err(StateError::TooLarge { .. }) => return Ok(None),
+            record = match self.view.assemble(key, record.clone()) {
+                Err(StateError::TooLarge { .. }) if self.has_collections => {
+                    self.is_too_long = true;
+                    Record {
+                        value: Bytes::new(),
+                        ..record
+                    }
+                }
                 assembled => assembled?,
             };
         }
@@ -225,6 +234,11 @@ impl ScanSteps {
     /// The type of the record that was returned last.
     pub fn kind(&self) -> Kind {
         self.scan.kind
+    }
+
+    /// Whether that record lacks its value, because it is a string over the limit of a value.
+    pub fn is_too_long(&self) -> bool {
+        self.scan.is_too_long
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use kelp_client::{CollectionType, Scan, ScanOptions, ScanRecord, Typed};
+use kelp_client::{Content, Entry, Scan, ScanOptions};
 use kelp_command::{Exit, Failure, terminal, words};
 use kelp_transfer::import::progress::counted;
 use kelp_transfer::record::escape;
@@ -28,7 +28,7 @@ pub(super) async fn print(target: &Target, mut options: ScanOptions) -> Result<E
     };
     let mut scan: Scan = target.client()?.scan(options);
     let (mut count, mut has_more) = (0, false);
-    while let Some(mut page) = scan.next_typed_page().await? {
+    while let Some(mut page) = scan.next_entries().await? {
         let left = usize::try_from(rows_max - count).unwrap_or(usize::MAX);
         has_more |= page.len() > left;
         page.truncate(left);
@@ -54,11 +54,8 @@ struct Table {
 
 impl Table {
     /// Keys are complete and quoted, so that they can be copied into a command. Values are cut.
-    fn rows(&mut self, page: &[Typed<ScanRecord>]) -> String {
-        let mut rows: Vec<_> = page
-            .iter()
-            .map(|(record, collection)| self.cells(record, *collection))
-            .collect();
+    fn rows(&mut self, page: &[Entry]) -> String {
+        let mut rows: Vec<_> = page.iter().map(|entry| self.cells(entry)).collect();
         if self.key_columns == 0 && !rows.is_empty() {
             rows.insert(0, ("KEY".to_owned(), "VALUE".to_owned()));
         }
@@ -80,16 +77,18 @@ impl Table {
         text
     }
 
-    fn cells(&self, record: &ScanRecord, collection: Option<CollectionType>) -> (String, String) {
-        let value = if let Some(kind) = collection {
-            format!("({})", kind.name())
-        } else {
-            // A character has at most four bytes, so this is more than a row shows.
-            let bytes_max = 4 * (self.columns + VALUE_COLUMNS_MIN);
-            let start = record.value.get(..bytes_max).unwrap_or(&record.value);
-            words::printable(escape(start).as_bytes())
+    fn cells(&self, entry: &Entry) -> (String, String) {
+        let value = match &entry.content {
+            Content::Collection(kind) => format!("({})", kind.name()),
+            Content::OmittedValue => "(long string)".to_owned(),
+            Content::Value(value) => {
+                // A character has at most four bytes, so this is more than a row shows.
+                let bytes_max = 4 * (self.columns + VALUE_COLUMNS_MIN);
+                let start = value.get(..bytes_max).unwrap_or(value);
+                words::printable(escape(start).as_bytes())
+            }
         };
-        (words::quote(&record.key), value)
+        (words::quote(&entry.key), value)
     }
 }
 
@@ -115,9 +114,9 @@ mod tests {
 
     #[test]
     fn rows_are_aligned_by_their_width_on_the_screen_and_values_are_cut() {
-        let record = |key: &str, value: &str| ScanRecord {
+        let record = |key: &str, value: &str| Entry {
             key: Bytes::from(key.to_owned()),
-            value: Bytes::from(value.to_owned()),
+            content: Content::Value(Bytes::from(value.to_owned())),
             revision: Revision::new(1),
         };
         let mut table = Table {
@@ -127,13 +126,17 @@ mod tests {
         };
         assert_eq!(table.rows(&[]), "");
         let first = table.rows(&[
-            (record("a b", "1\n\x1b\u{9b}"), None),
-            (record("海藻", &"海".repeat(500)), None),
+            record("a b", "1\n\x1b\u{9b}"),
+            record("海藻", &"海".repeat(500)),
         ]);
         let expected =
             "KEY    VALUE\n\"a b\"  1\\n\\x1b\\xc2\\x9b\n海藻   海海海海海海海海海海海…\n";
         assert_eq!(first, expected);
-        let second = table.rows(&[(record("h", ""), Some(CollectionType::Hash))]);
+        let content = Content::Collection(CollectionType::Hash);
+        let second = table.rows(&[Entry {
+            content,
+            ..record("h", "")
+        }]);
         assert_eq!(second, "h      (hash)\n");
     }
 }

@@ -3,13 +3,13 @@
 use super::*;
 
 fn printed(format: OutputFormat, keys_only: bool) -> String {
-    let record = ScanRecord {
+    let record = Entry {
         key: Bytes::from_static(b"a\tb"),
-        value: Bytes::from_static(b"1\n"),
+        content: kelp_client::Content::Value(Bytes::from_static(b"1\n")),
         revision: Revision::new(7),
     };
     let mut out = Vec::new();
-    write_record(&mut out, &record, format, keys_only).unwrap();
+    write_entry(&mut out, &record, format, keys_only).unwrap();
     String::from_utf8(out).unwrap()
 }
 

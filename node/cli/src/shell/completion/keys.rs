@@ -75,11 +75,11 @@ async fn read(
         ..ScanOptions::default()
     });
     let mut keys = Vec::new();
-    while let Some(page) = scan.next_typed_page().await.map_err(|error| {
+    while let Some(page) = scan.next_entries().await.map_err(|error| {
         // Without the advice, which is about command lines.
         Failure::unavailable(error.to_string())
     })? {
-        keys.extend(page.into_iter().map(|(record, _)| record.key));
+        keys.extend(page.into_iter().map(|entry| entry.key));
     }
     Ok(keys)
 }

@@ -15,7 +15,7 @@ use kelp_wire::key_after_prefix;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{ApiError, Database, Named, Query, bytes, type_name};
+use super::{ApiError, Database, Named, Query, bytes};
 
 /// The keys and folders of a page: what a person looks through before narrowing the prefix.
 const ENTRIES_MAX: usize = 100;
@@ -93,13 +93,13 @@ impl Listing {
         'seek: while start.starts_with(range) {
             let mut scan = self.scan(database, start.clone(), range);
             let mut is_in_folder = false;
-            while let Some(records) = scan.next_typed_page().await? {
+            while let Some(records) = scan.next_entries().await? {
                 if records.is_empty() && Instant::now() > deadline {
                     let message =
                         "the range has too many deleted keys; use a longer prefix or try later";
                     return Err(ApiError::unavailable(message));
                 }
-                for (record, collection) in records {
+                for record in records {
                     if record.key < start {
                         continue;
                     }
@@ -109,7 +109,7 @@ impl Listing {
                         return Ok(page);
                     }
                     is_in_folder = false;
-                    if !self.matches(&record.key, type_name(collection), &mut page.steps)? {
+                    if !self.matches(&record.key, record.content.type_name(), &mut page.steps)? {
                         page.skipped += 1;
                     } else if let Some((folder, next)) = self.folder_of(&record.key) {
                         page.key_bytes += folder.len();
@@ -120,7 +120,8 @@ impl Listing {
                         (start, is_in_folder) = (next, true);
                     } else {
                         page.key_bytes += record.key.len();
-                        let named = Named::new(&record.key, collection, record.revision);
+                        let named =
+                            Named::new(&record.key, record.content.collection(), record.revision);
                         page.keys.push(named);
                     }
                 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
-    CollectionType, FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION,
-    HelloReply, LeaderHint, Opcode, OperationResult, RESPONSE_VALUE_BYTES_MAX, RequestId, Response,
-    ResponseFields, SessionToken, Status, TransactionReply, encode_error, encode_response,
+    CollectionType, FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS,
+    FEATURE_STOP_NOTICE, HELLO_VERSION, HelloReply, LeaderHint, Opcode, OperationResult,
+    RESPONSE_VALUE_BYTES_MAX, RequestId, Response, ResponseFields, SessionToken, Status,
+    TransactionReply, encode_error, encode_response,
 };
 
 use super::read::FRAME_BYTES_TARGET;
@@ -24,7 +25,8 @@ const ANSWER_LOST: &str = "the write was executed, but its answer is no longer k
 pub(super) fn hello_reply(port: &PortContext, client_features: u32) -> HelloReply {
     HelloReply {
         version: HELLO_VERSION,
-        features: client_features & (FEATURE_REDIS | FEATURE_STOP_NOTICE | FEATURE_LARGE_VALUES),
+        features: client_features
+            & (FEATURE_REDIS | FEATURE_STOP_NOTICE | FEATURE_LARGE_VALUES | FEATURE_OMITTED_VALUES),
         cluster: port.cluster,
         node: port.node,
     }

@@ -16,8 +16,8 @@ use kelp_wire::{
     Response, ResponseFields, Revision, ScanEntry, SessionToken, Status, Typed, encode_response,
 };
 
-use super::answer;
 use super::session::RequestMark;
+use super::{answer, entry_types};
 use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::scan::half_open;
@@ -278,15 +278,22 @@ fn scan(
 ) -> Tried {
     let reader = PageReader {
         started: mark.started,
-        lists_collections: mark.is_redis,
         value_bytes_max: mark.value_bytes_max(),
         reply_bytes_max: usize::MAX,
         runner,
     };
     let (start, mut frame) = (out.len(), BytesMut::new());
-    let end = job.page(view, reader, &mut |entry, collection| {
-        add_entry(out, mark, &mut frame, (entry, collection));
+    let mut added = Ok(());
+    let end = job.page(view, reader, &mut |entry, without_value| {
+        if added.is_ok() {
+            added = add_entry(out, mark, &mut frame, (entry, without_value), job.keys_only);
+        }
     });
+    if let Err((status, text)) = added {
+        out.truncate(start);
+        answer::plain_refusal(out, mark, status, &text);
+        return Ok(Some(status));
+    }
     if let Ok(PageEnd::Complete { cursor, revision }) = &end {
         put_frame(out, mark, &frame, Some((cursor, *revision)));
         return Ok(Some(Status::Ok));
@@ -298,18 +305,24 @@ fn scan(
     }))
 }
 
-/// Adds an entry to the open `frame` of a page, after appending that if it is full.
+/// Adds an entry to the open `frame` of a page, after appending that if it is full. Returns the
+/// refusal of the scan if the client cannot read the entry.
 pub(super) fn add_entry(
     out: &mut BytesMut,
     mark: RequestMark,
     frame: &mut BytesMut,
-    (entry, collection): Typed<ScanEntry<'_>>,
-) {
+    (entry, without_value): Typed<ScanEntry<'_>>,
+    keys_only: bool,
+) -> Result<(), (Status, String)> {
+    // A client that asks for neither values nor types can read every key.
+    let without_value = without_value.filter(|_| mark.is_redis || !keys_only);
+    entry_types::check(mark, without_value)?;
     if !frame.is_empty() && frame.len() + entry.encoded_bytes() > FRAME_BYTES_TARGET {
         put_frame(out, mark, frame, None);
         frame.clear();
     }
-    entry.encode_typed(collection, frame);
+    entry.encode_typed(without_value, frame);
+    Ok(())
 }
 
 /// Appends one frame of a page of entries or changes. The last one has a cursor, which is empty if

@@ -80,13 +80,15 @@ pub(crate) struct RequestMark {
     pub(crate) is_redis: bool,
     /// Whether the hello has agreed on large values.
     pub(crate) takes_large: bool,
+    /// Whether it has agreed on strings without their values in scans and watches.
+    pub(crate) takes_omitted: bool,
     /// The opcode of a transaction does not say whether it writes.
     pub(crate) kind: RequestKind,
 }
 
 impl RequestMark {
-    /// The longest value that the client takes. For it, a longer string has no plain value: a get
-    /// is refused, a scan with values skips the key, and a watch reports it as gone.
+    /// The longest value that the client takes. A get of a longer string is refused, and scans and
+    /// watches omit its value.
     pub(crate) fn value_bytes_max(&self) -> usize {
         if self.takes_large {
             LARGE_VALUE_BYTES_MAX

@@ -10,20 +10,21 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kelp_raft::shard::Coverage;
 use kelp_raft::{ReadError, Revision, Trimmed, TypedChange, Watched};
-use kelp_wire::{CollectionType, Status, Watch};
+use kelp_wire::{Status, Watch};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
-use super::answer;
 use super::needs::check_watch;
 use super::read::{FRAME_BYTES_TARGET, put_frame};
 use super::session::RequestMark;
+use super::{answer, entry_types};
 use crate::access::{AccessRefusal, Actor};
 use crate::ports::connections::change_reader::{
     ChangeFailure, ChangePage, ChangeReader, check_served, watch_change,
 };
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::connections::scan::without_value;
 use crate::ports::connections::{PortContext, Share};
 use crate::ports::services::administration::answer_of;
 use crate::ports::services::members::Answer;
@@ -50,6 +51,8 @@ enum WatchFailure {
     Read(ChangeFailure),
     NoMajority(ReadError),
     Refused(AccessRefusal),
+    /// The client cannot read one of the changes.
+    EntryType(Status, String),
 }
 
 impl From<ChangeFailure> for WatchFailure {
@@ -146,6 +149,7 @@ impl WatchJob {
                     }
                 }
             }
+            Err(WatchFailure::EntryType(status, text)) => Answer::new(status, text),
             Err(WatchFailure::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");
                 Answer::new(Status::Unavailable, text)
@@ -194,7 +198,12 @@ impl WatchJob {
         if !reader.wait(quiet).await? {
             self.confirmed(CONFIRM_TIME_MAX).await?;
         }
-        Ok(reader.page(share).await?)
+        let (changes, through) = reader.page(share).await?;
+        for (_, kind) in &changes {
+            entry_types::check(self.mark, kind.map(without_value))
+                .map_err(|(status, text)| WatchFailure::EntryType(status, text))?;
+        }
+        Ok((changes, through))
     }
 
     /// A revision that includes everything that is committed by now.
@@ -212,13 +221,12 @@ impl WatchJob {
 fn put_changed(out: &mut BytesMut, mark: RequestMark, changes: &[TypedChange], through: Revision) {
     let mut frame = BytesMut::new();
     for (change, kind) in changes {
-        let collection = kind.and_then(|kind| CollectionType::from_byte(kind as u8));
         let change = watch_change(change);
         if !frame.is_empty() && frame.len() + change.encoded_bytes() > FRAME_BYTES_TARGET {
             put_frame(out, mark, &frame, None);
             frame.clear();
         }
-        change.encode_typed(collection.filter(|_| mark.is_redis), &mut frame);
+        change.encode_typed(kind.map(without_value), &mut frame);
     }
     put_frame(out, mark, &frame, Some((&[], through)));
 }

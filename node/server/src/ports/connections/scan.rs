@@ -8,10 +8,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{NodeId, Record, Revision, ScanRange, ScanStep, ScanSteps, StateError, StateView};
+use kelp_raft::{NodeId, Revision, ScanRange, ScanStep, ScanSteps, StateError, StateView};
+use kelp_redis::Kind;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
-use kelp_wire::{CollectionType, Scan, ScanEntry};
+use kelp_wire::{CollectionType, Scan, ScanEntry, WithoutValue};
 
 use super::PortContext;
 use bounds::Bounds;
@@ -30,9 +31,6 @@ const SKIPPED_INLINE_MAX: usize = 1 << 11;
 
 /// The limit is checked after this many consecutive deleted keys.
 pub(crate) const SKIPPED_STEP: usize = 64;
-
-/// A value that is left out for its length counts as this many deleted keys: it takes as long to read.
-const SKIPPED_PER_LONG_VALUE: usize = SKIPPED_MAX / 8;
 
 /// Of a value of another shard, this many bytes count as one deleted key.
 const BYTES_PER_SKIPPED: usize = 1 << 10;
@@ -73,8 +71,7 @@ pub(crate) enum ScanFault {
 #[derive(Clone, Copy)]
 pub(crate) struct PageReader {
     pub(crate) started: Monotonic,
-    pub(crate) lists_collections: bool,
-    /// A key with a longer value is left out.
+    /// A key with a longer value is listed without it.
     pub(crate) value_bytes_max: usize,
     /// Unlike the limit of the scan, it also holds for the first entry.
     pub(crate) reply_bytes_max: usize,
@@ -151,21 +148,18 @@ impl ScanJob {
         &self,
         view: &StateView,
         reader: PageReader,
-        take: &mut dyn FnMut(ScanEntry<'_>, Option<CollectionType>),
+        take: &mut dyn FnMut(ScanEntry<'_>, Option<WithoutValue>),
     ) -> Result<PageEnd, StateError> {
         let bytes_max = self.bytes_max.min(reader.reply_bytes_max);
         let mut last_key = Bytes::new();
         let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
-        let mut steps = self.steps(view, reader);
+        let mut steps = self.steps(view);
         while let Some(found) = steps.next() {
             if let Err(StateError::Overdue) = found {
                 // The clock of a snapshot never moves, so the client must begin again.
                 self.release();
             }
             let found = match found? {
-                ScanStep::Record(key, record) if self.omits(&record, reader) => {
-                    ScanStep::Passed(SKIPPED_PER_LONG_VALUE, key)
-                }
                 ScanStep::Record(key, record)
                     if self
                         .slots
@@ -192,8 +186,10 @@ impl ScanJob {
                     return self.end_after(view, reader, &last_key);
                 }
             };
-            let collection = CollectionType::from_byte(steps.kind() as u8);
-            let has_value = !self.keys_only && collection.is_none();
+            let is_too_long = steps.is_too_long() || record.value.len() > reader.value_bytes_max;
+            let without_value = Some(without_value(steps.kind()))
+                .filter(|kind| *kind != WithoutValue::String || is_too_long);
+            let has_value = without_value.is_none();
             let entry = ScanEntry {
                 key: &key,
                 value: if has_value { &record.value } else { &[] },
@@ -206,7 +202,11 @@ impl ScanJob {
             if bytes > reader.reply_bytes_max {
                 return Ok(PageEnd::OverLimit);
             }
-            take(entry, collection);
+            take(entry, without_value);
+            if is_too_long {
+                // A value that was read costs its time, also if it is not sent.
+                bytes += record.value.len();
+            }
             entry_count += 1;
             last_key = key;
         }
@@ -217,16 +217,8 @@ impl ScanJob {
         })
     }
 
-    /// Whether the page leaves out a key because the client does not take its value.
-    fn omits(&self, record: &Record, reader: PageReader) -> bool {
-        !self.keys_only && record.value.len() > reader.value_bytes_max
-    }
-
-    fn steps(&self, view: &StateView, reader: PageReader) -> ScanSteps {
-        let mut scan = view.scan(self.range.clone());
-        if reader.lists_collections {
-            scan = scan.with_collections();
-        }
+    fn steps(&self, view: &StateView) -> ScanSteps {
+        let mut scan = view.scan(self.range.clone()).with_collections();
         if self.keys_only {
             scan = scan.without_values();
         }
@@ -274,4 +266,9 @@ impl ScanJob {
         };
         Ok(Some((snapshot.node, held)))
     }
+}
+
+/// The type in an entry that has no value.
+pub(crate) fn without_value(kind: Kind) -> WithoutValue {
+    CollectionType::from_byte(kind as u8).map_or(WithoutValue::String, WithoutValue::Collection)
 }

@@ -122,7 +122,6 @@ impl Part<'_> {
         };
         let reader = PageReader {
             started: self.port.clock.monotonic(),
-            lists_collections: query.lists_collections,
             value_bytes_max: if self.origin.takes_large {
                 LARGE_VALUE_BYTES_MAX
             } else {
@@ -131,10 +130,13 @@ impl Part<'_> {
             reply_bytes_max: usize::MAX,
             runner: ScanRunner::Thread,
         };
+        let is_typed = query.lists_collections;
         let read = move |out: &mut BytesMut, _| {
             let mut entries = BytesMut::new();
             let end = job.page(&view, reader, &mut |entry, kind| {
-                entry.encode_typed(kind, &mut entries);
+                if is_typed || kind.is_none() {
+                    entry.encode_typed(kind, &mut entries);
+                }
             })?;
             let PageEnd::Complete { cursor, revision } = end else {
                 return Ok(None);

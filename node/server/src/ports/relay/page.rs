@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::Revision;
-use kelp_wire::{CollectionType, ScanEntries, ScanEntry};
+use kelp_wire::{ScanEntries, ScanEntry, Typed};
 
 use super::PageQuery;
 use super::message::{put_bytes, take_bytes};
@@ -43,7 +43,7 @@ impl PageQuery {
 }
 
 impl Page {
-    pub(crate) fn entries(&self) -> impl Iterator<Item = (ScanEntry<'_>, Option<CollectionType>)> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Typed<ScanEntry<'_>>> {
         ScanEntries::new(&self.entries).typed().flatten()
     }
 
@@ -78,14 +78,14 @@ impl Page {
         all.retain(|(entry, _)| reached.is_none_or(|key| query.order(entry.key, key).is_le()));
         all.sort_by(|(first, _), (second, _)| query.order(first.key, second.key));
         let mut entries = BytesMut::new();
-        for (count, (entry, collection)) in all.iter().enumerate() {
+        for (count, (entry, without_value)) in all.iter().enumerate() {
             let is_full = count >= query.entry_count_max
                 || entries.len() + entry.encoded_bytes() > query.bytes_max;
             if is_full && count > 0 {
                 reached = Some(all[count - 1].0.key);
                 break;
             }
-            entry.encode_typed(*collection, &mut entries);
+            entry.encode_typed(*without_value, &mut entries);
         }
         Self {
             revision: pages

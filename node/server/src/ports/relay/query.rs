@@ -42,6 +42,7 @@ pub(crate) struct PageQuery {
     pub(crate) end: Option<Bytes>,
     pub(crate) is_reverse: bool,
     pub(crate) keys_only: bool,
+    /// Only a node before 0.5.0 sends false. It passes the entries to its client unchecked.
     pub(crate) lists_collections: bool,
     pub(crate) entry_count_max: usize,
     pub(crate) bytes_max: usize,

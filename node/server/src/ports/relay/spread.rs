@@ -117,7 +117,6 @@ impl Spread {
     pub(crate) async fn page(
         &self,
         job: &ScanJob,
-        lists_collections: bool,
         words: &[Bytes],
     ) -> Result<(Page, Bytes), Failure> {
         if job.snapshot.is_some() {
@@ -132,7 +131,7 @@ impl Spread {
             end: end.map(Bytes::from),
             is_reverse: job.range.reverse,
             keys_only: job.keys_only,
-            lists_collections,
+            lists_collections: true,
             entry_count_max: job.entry_count_max,
             bytes_max: job.bytes_max,
         };

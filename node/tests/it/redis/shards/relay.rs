@@ -1,8 +1,14 @@
 //! Any node serves any key on the ordinary Redis port and on the client port.
 
-use kelp_client::ScanOptions;
+use bytes::BytesMut;
+use kelp_client::{Content, ScanOptions};
+use kelp_wire::{
+    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_REDIS, Hello, Request, RequestId, Scan,
+    ScanBound, Watch, encode_extended,
+};
 
 use super::*;
+use crate::raw::{RawConnection, request};
 
 /// Two shards of one node, and a connection to shard 0.
 fn divided() -> (TestCluster, Wire) {
@@ -150,6 +156,55 @@ fn the_client_port_relays_sessions_and_watches_and_ends_a_watch_whose_key_leaves
         assert_eq!((change.is_ok(), done.unwrap().len()), (true, 100));
     });
     plain.check("MGET a b", "[50 50]");
+}
+
+#[test]
+fn a_very_long_string_of_another_shard_is_listed_and_watched_or_refused() {
+    let (cluster, mut plain) = divided();
+    let (runtime, client) = (crate::cluster::runtime(), cluster.client(0));
+    let mut watch = runtime.block_on(client.watch_prefix("{a}")).unwrap();
+    let after = watch.revision();
+    plain.check("SETBIT {a}bits 200000000 1", ":0");
+    for prefix in ["{", "{a}"] {
+        let entries = runtime.block_on(client.scan(ScanOptions::prefix(prefix)).entries());
+        assert_eq!(entries.unwrap()[0].content, Content::OmittedValue);
+        plain.check_part(
+            &format!("KELP.RANGE ! ~ PREFIX {prefix} WITHVALUES"),
+            "{a}bits",
+        );
+    }
+    let events = runtime.block_on(watch.next_events()).unwrap().events;
+    assert_eq!(events[0].content, Some(Content::OmittedValue));
+
+    let mut old = RawConnection::open(&cluster.nodes[0].member.client);
+    let hello = Hello {
+        features: FEATURE_REDIS | FEATURE_LARGE_VALUES,
+        ..Hello::default()
+    };
+    old.ask(&request(1, &Request::Hello(hello)));
+    let scan = |prefix| {
+        ExtendedRequest::TypedScan(Scan {
+            bound: ScanBound::Prefix(prefix),
+            ..Scan::default()
+        })
+    };
+    let watch = ExtendedRequest::TypedWatch(Watch {
+        key: b"{a}",
+        is_prefix: true,
+        after,
+        ..Watch::default()
+    });
+    for (sent, status) in [
+        (scan(b"{"), Status::TooLarge),
+        (scan(b"{a}"), Status::TooLarge),
+        (watch, Status::RevisionGone),
+    ] {
+        let mut frame = BytesMut::new();
+        encode_extended(&mut frame, RequestId::new(2), &sent).unwrap();
+        let refused = old.ask(&frame);
+        assert_eq!(refused.status, status, "{}", refused.text());
+        assert!(refused.text().ends_with("upgrade the client"));
+    }
 }
 
 #[test]

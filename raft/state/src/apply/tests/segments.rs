@@ -140,10 +140,18 @@ fn only_readers_of_the_whole_value_refuse_a_string_over_the_limit() {
     assert!(view.redis(0).unwrap().head(0, b"huge").unwrap().is_some());
     assert_eq!(view.get_cached(0, b"k").unwrap(), CachedRecord::NeedsDisk);
     assert_eq!(view.count(ScanRange::all(0), 9).unwrap(), 2);
-    let values = view
-        .scan(ScanRange::all(0))
-        .map(|found| found.unwrap().1.value);
-    assert!(values.eq([large_and("x")]));
+    let mut scan = view.scan(ScanRange::all(0));
+    assert!(matches!(
+        scan.next(),
+        Some(Err(StateError::TooLarge { .. }))
+    ));
+    let mut steps = view.scan(ScanRange::all(0)).with_collections().steps(9);
+    for expected in [(Bytes::new(), true), (large_and("x"), false)] {
+        let Some(Ok(crate::ScanStep::Record(_, record))) = steps.next() else {
+            panic!("a key is not listed")
+        };
+        assert!((record.value, steps.is_too_long()) == expected);
+    }
 }
 
 #[test]
@@ -225,8 +233,9 @@ fn watch(operations: &[Operation]) -> Vec<(Option<Bytes>, Option<Kind>)> {
 }
 
 #[test]
-fn a_watcher_gets_each_value_that_was_not_overwritten() {
+fn a_watcher_gets_each_change_and_each_value_that_was_not_overwritten() {
     let value = |tail| (Some(large_and(tail)), None);
+    let omitted = || (None, Some(Kind::String));
     let grown = [
         append("k", "y"),
         expire("k", Expiry::After(9)),
@@ -238,12 +247,12 @@ fn a_watcher_gets_each_value_that_was_not_overwritten() {
         redis("setrange k 100000 a"),
         append("k", "z"),
     ];
-    assert!(watch(&edited) == [value("ay"), value("ayz")]);
-    assert!(watch(&[append("k", "y"), remove("k")]) == [(None, None)]);
+    assert!(watch(&edited) == [omitted(), value("ay"), value("ayz")]);
+    assert!(watch(&[append("k", "y"), remove("k")]) == [omitted(), (None, None)]);
     let replaced = [append("k", "y"), set("k", large()), append("k", "ab")];
-    assert!(watch(&replaced) == [value(""), value("ab")]);
+    assert!(watch(&replaced) == [omitted(), value(""), value("ab")]);
     let others = [redis(HUGE), redis("set k ''")];
-    assert!(watch(&others) == [(None, Some(Kind::String)), (Some(Bytes::new()), None)]);
+    assert!(watch(&others) == [omitted(), (Some(Bytes::new()), None)]);
 }
 
 #[test]

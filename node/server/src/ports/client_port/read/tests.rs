@@ -83,6 +83,7 @@ fn mark() -> RequestMark {
         is_redis: false,
         shard: crate::node::GROUP,
         takes_large: false,
+        takes_omitted: false,
         kind: crate::observe::RequestKind::Read,
     }
 }

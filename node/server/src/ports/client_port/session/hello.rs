@@ -1,6 +1,6 @@
 //! The hello: protocol version, cluster, login and the connection slot.
 
-use kelp_wire::{FEATURE_LARGE_VALUES, FEATURE_STOP_NOTICE, Hello, Status};
+use kelp_wire::{FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_STOP_NOTICE, Hello, Status};
 
 use super::{Refusal, Replies, RequestMark};
 use crate::access::{AccessGate, AccessRefusal, RightsCheck, Verdict};
@@ -19,6 +19,8 @@ pub(super) struct Greeting {
     pub(super) wants_stop_notice: bool,
     /// Whether values may be large.
     pub(super) takes_large: bool,
+    /// Whether scans and watches may omit the value of a string.
+    pub(super) takes_omitted: bool,
 }
 
 impl Greeting {
@@ -28,6 +30,7 @@ impl Greeting {
             slot: Some(slot),
             wants_stop_notice: false,
             takes_large,
+            takes_omitted: true,
         }
     }
 
@@ -60,6 +63,7 @@ impl Greeting {
         let reply = answer::hello_reply(port, hello.features);
         self.wants_stop_notice = reply.features & FEATURE_STOP_NOTICE != 0;
         self.takes_large = reply.features & FEATURE_LARGE_VALUES != 0;
+        self.takes_omitted = reply.features & FEATURE_OMITTED_VALUES != 0;
         replies.answer(mark, &reply.encode());
         Some(Flow::Continue)
     }

@@ -18,6 +18,7 @@ use kelp_wire::{
 
 use super::{Replies, RequestMark, SessionLane};
 use crate::access::AccessGate;
+use crate::ports::client_port::entry_types::check_relayed;
 use crate::ports::connections::PortContext;
 use crate::ports::relay::{Broken, Exchange, Origin, Outbound, Service, SilenceLimit};
 use crate::ports::services::Services;
@@ -276,8 +277,13 @@ impl Relay {
         // A reply to no request precedes the end of the stream.
         if let Some((_, (mark, _))) = stream.requests.extract_if(with_id, |_, _| true).next() {
             self.in_flight_count -= 1;
-            replies.memory_use.output.append(reply);
             let status = Status::from_byte(header.status).expect("the framing has decoded it");
+            if status == Status::Ok
+                && let Err((status, text)) = check_relayed(mark, &reply)
+            {
+                return replies.refuse(mark, status, &text);
+            }
+            replies.memory_use.output.append(reply);
             self.note(status);
             replies.finished(mark, status);
         }

@@ -81,6 +81,7 @@ impl Session {
             waits: opcode == Opcode::Watch.to_byte(),
             is_redis: !matches!(request, ExtendedRequest::Plain(_)),
             takes_large: self.greeting.takes_large,
+            takes_omitted: self.greeting.takes_omitted,
             kind: RequestKind::of(request.opcode()),
         };
         if let Some(Request::Hello(hello)) = plain {

@@ -66,10 +66,11 @@ impl AllShards<'_> {
         let job = ScanJob::new(scan, &self.services.port).map_err(scan_refusal)?;
         let spread = self.spread_in(scan.database, scan.options.deadline);
         Ok(job_of(mark, async move {
-            let (page, cursor) = spread.page(&job, mark.is_redis, &[]).await?;
+            let (page, cursor) = spread.page(&job, &[]).await?;
             let (mut reply, mut frame) = (BytesMut::new(), BytesMut::new());
-            for (entry, collection) in page.entries() {
-                add_entry(&mut reply, mark, &mut frame, (entry, collection));
+            for entry in page.entries() {
+                add_entry(&mut reply, mark, &mut frame, entry, job.keys_only)
+                    .map_err(|(status, text)| Failure::with_status(status, text))?;
             }
             put_frame(&mut reply, mark, &frame, Some((&cursor, page.revision)));
             Ok(ServedRead {

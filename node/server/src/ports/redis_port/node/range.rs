@@ -11,7 +11,7 @@ use kelp_raft::{Revision, StateError, StateView};
 use kelp_redis::own::range::RangeQuery;
 use kelp_redis::own::{KeyState, revision_reply};
 use kelp_redis::{Kind, Reply, Request};
-use kelp_wire::{CollectionType, LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry};
+use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry, WithoutValue};
 
 use super::NodeCall;
 use crate::ports::connections::PortContext;
@@ -45,10 +45,10 @@ pub(crate) async fn range(call: NodeCall, database: u8, origin: Origin) -> Resul
             job_of(&query, database, &context.port)?,
             spread_of(context, origin, database),
         );
-        let (page, cursor) = spread.page(&job, true, &call.arguments).await?;
+        let (page, cursor) = spread.page(&job, &call.arguments).await?;
         let entries = page
             .entries()
-            .map(|(entry, collection)| entry_reply(&job, entry, collection));
+            .map(|(entry, without_value)| entry_reply(&job, entry, without_value));
         return Ok(page_reply(&cursor, page.revision, entries.collect()));
     }
     let (command, request) = (
@@ -82,7 +82,6 @@ async fn own_range(call: &NodeCall, database: u8, query: &RangeQuery) -> Result<
     let read = move |limit: ReadLimit| {
         let reader = PageReader {
             started,
-            lists_collections: true,
             value_bytes_max: LARGE_VALUE_BYTES_MAX,
             reply_bytes_max: limit.reply_bytes_max,
             runner: ScanRunner::Thread,
@@ -138,8 +137,8 @@ fn page(
     reader: PageReader,
 ) -> Result<Option<Result<Reply>>, StateError> {
     let mut entries = Vec::new();
-    let end = job.page(view, reader, &mut |entry, collection| {
-        entries.push(entry_reply(job, entry, collection));
+    let end = job.page(view, reader, &mut |entry, without_value| {
+        entries.push(entry_reply(job, entry, without_value));
     })?;
     Ok(match end {
         PageEnd::Complete { cursor, revision } => Some(Ok(page_reply(&cursor, revision, entries))),
@@ -148,12 +147,15 @@ fn page(
     })
 }
 
-fn entry_reply(job: &ScanJob, entry: ScanEntry<'_>, collection: Option<CollectionType>) -> Reply {
-    let has_value = !job.keys_only && collection.is_none();
+fn entry_reply(job: &ScanJob, entry: ScanEntry<'_>, without_value: Option<WithoutValue>) -> Reply {
+    let has_value = !job.keys_only && without_value.is_none();
     let state = KeyState {
         value: has_value.then(|| Bytes::copy_from_slice(entry.value)),
         revision: entry.revision.get(),
-        kind: collection.map_or(Some(Kind::String), |kind| Kind::from_number(kind as u8)),
+        kind: match without_value {
+            Some(WithoutValue::Collection(kind)) => Kind::from_number(kind as u8),
+            Some(WithoutValue::String) | None => Some(Kind::String),
+        },
     };
     state.entry(Bytes::copy_from_slice(entry.key))
 }
