@@ -11,6 +11,7 @@ mod json;
 mod json_decode;
 mod math;
 mod msgpack;
+mod output;
 mod pattern;
 mod search;
 mod string;

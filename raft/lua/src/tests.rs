@@ -282,3 +282,19 @@ proptest! {
         prop_assert!(run(&SMALL, &source).ok().is_none_or(|result| result == "ok"));
     }
 }
+
+#[test]
+fn a_long_encoding_is_complete_and_its_steps_count_once() {
+    for encode in ["cjson.encode", "cmsgpack.pack", "table.concat"] {
+        let [short, long] = [3_000, 6_000].map(|count| {
+            let source = format!(
+                "local t, s = {{}}, ('x'):rep(1000) for i = 1, {count} do t[i] = s end return {encode}(t)"
+            );
+            let (text, steps) = run_in(&mut interpreter(), &RunOptions::default(), &source, b"");
+            let text = text.unwrap();
+            assert_eq!(text.matches(&"x".repeat(1_000)).count(), count, "{encode}");
+            steps
+        });
+        assert!(long < short * 21 / 10, "{encode}: {short}, {long}");
+    }
+}

@@ -185,6 +185,14 @@ impl Vm<'_> {
         self.heap.meter.allocate(bytes)
     }
 
+    /// Runs `read` without counting its steps. It must only repeat work that was counted.
+    pub fn uncounted<T>(&mut self, read: impl FnOnce(&Self) -> T) -> T {
+        let before = self.heap.meter.clone();
+        let result = read(self);
+        self.heap.meter = before;
+        result
+    }
+
     /// The steps so far.
     pub fn steps(&self) -> u64 {
         self.heap.meter.steps()
@@ -305,9 +313,15 @@ impl Vm<'_> {
 
     /// Extends a string under construction, within the limits.
     pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result {
-        self.heap.meter.admit(buffer.len() + bytes.len())?;
-        self.heap.meter.count_copy(bytes.len());
+        self.charge_append(buffer.len(), bytes)?;
         buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    /// Counts `bytes` that extend a string of `length`, and fails beyond the limits.
+    pub(crate) fn charge_append(&self, length: usize, bytes: &[u8]) -> Result {
+        self.heap.meter.admit(length + bytes.len())?;
+        self.heap.meter.count_copy(bytes.len());
         self.charge(1)
     }
 

@@ -11,6 +11,7 @@ mod header;
 pub(crate) mod info;
 mod libraries;
 mod register;
+mod result;
 mod sources;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::output::Output;
 use super::{Functions, json_decode, shape};
 use crate::{Error, Id, Result, Value, Vm, number};
 
@@ -117,7 +118,11 @@ struct Level {
 
 fn encode(vm: &mut Vm<'_>) -> Result {
     vm.require(vm.arguments().len() == 1, 1, "expected 1 argument")?;
-    let (mut output, mut levels) = (Vec::with_capacity(128), Vec::new());
+    Output::push_result(vm, write_argument)
+}
+
+fn write_argument(vm: &mut Vm<'_>, output: &mut Output) -> Result {
+    let mut levels = Vec::new();
     let mut next = Some(vm.argument(1));
     loop {
         match next {
@@ -128,47 +133,47 @@ fn encode(vm: &mut Vm<'_>) -> Result {
                 }
                 vm.heap.meter.admit(depth * LEVEL_BYTES)?;
                 let length = array_length(vm, table)?;
-                vm.append(&mut output, if length.is_some() { b"[" } else { b"{" })?;
+                output.append(vm, if length.is_some() { b"[" } else { b"{" })?;
                 levels.push(Level {
                     table,
                     length,
                     cursor: 0,
                 });
             }
-            Some(value) => write_scalar(vm, &mut output, value)?,
+            Some(value) => write_scalar(vm, output, value)?,
             None => {
                 levels.pop();
             }
         }
         let Some(level) = levels.last_mut() else {
-            return vm.push_string(output);
+            return Ok(());
         };
-        next = advance(vm, &mut output, level)?;
+        next = advance(vm, output, level)?;
     }
 }
 
 /// Writes what precedes the next value and returns that value, or writes the closing bracket.
-fn advance(vm: &mut Vm<'_>, output: &mut Vec<u8>, level: &mut Level) -> Result<Option<Value>> {
+fn advance(vm: &mut Vm<'_>, output: &mut Output, level: &mut Level) -> Result<Option<Value>> {
     let separator: &[u8] = if level.cursor == 0 { b"" } else { b"," };
     if let Some(length) = level.length {
         level.cursor += 1;
         let more = level.cursor <= length;
-        vm.append(output, if more { separator } else { b"]" })?;
+        output.append(vm, if more { separator } else { b"]" })?;
         return Ok(more.then(|| vm.get(level.table, level.cursor)));
     }
     let Some((key, value)) = vm.next(level.table, &mut level.cursor) else {
-        return vm.append(output, b"}").map(|()| None);
+        return output.append(vm, b"}").map(|()| None);
     };
-    vm.append(output, separator)?;
-    let quote = match key {
-        Value::String(_) => None,
-        Value::Number(_) => Some(b'"'),
+    output.append(vm, separator)?;
+    let quote: &[u8] = match key {
+        Value::String(_) => b"",
+        Value::Number(_) => b"\"",
         _ => return Err(refuse(vm, key, "table key must be a number or string")),
     };
-    output.extend(quote);
+    output.append_uncounted(quote);
     write_scalar(vm, output, key)?;
-    output.extend(quote);
-    output.push(b':');
+    output.append_uncounted(quote);
+    output.append_uncounted(b":");
     Ok(Some(value))
 }
 
@@ -186,22 +191,22 @@ fn array_length(vm: &mut Vm<'_>, table: Id) -> Result<Option<usize>> {
     }
 }
 
-fn write_scalar(vm: &mut Vm<'_>, output: &mut Vec<u8>, value: Value) -> Result {
+fn write_scalar(vm: &mut Vm<'_>, output: &mut Output, value: Value) -> Result {
     match value {
         Value::String(string) => write_string(vm, output, vm.text(string)),
-        Value::Boolean(value) => vm.append(output, if value { b"true" } else { b"false" }),
+        Value::Boolean(value) => output.append(vm, if value { b"true" } else { b"false" }),
         Value::Number(number) if number.is_finite() || vm.json.encode_invalid == ON => {
             if vm.json.digits == number::DIGITS {
-                return vm.append(output, &vm.to_text(value).unwrap_or_default());
+                return output.append(vm, &vm.to_text(value).unwrap_or_default());
             }
             vm.charge(number::FRACTION_STEPS)?;
             let text = number::general(number, vm.json.digits, false);
-            vm.append(output, text.as_bytes())
+            output.append(vm, text.as_bytes())
         }
         Value::Number(_) if vm.json.encode_invalid == OFF => {
             Err(refuse(vm, value, "must not be NaN or Inf"))
         }
-        Value::Nil | Value::Null | Value::Number(_) => vm.append(output, b"null"),
+        Value::Nil | Value::Null | Value::Number(_) => output.append(vm, b"null"),
         _ => Err(refuse(vm, value, "type not supported")),
     }
 }
@@ -218,23 +223,23 @@ pub(super) const ESCAPES: [(u8, u8); 8] = [
     (b'\t', b't'),
 ];
 
-fn write_string(vm: &Vm<'_>, output: &mut Vec<u8>, mut text: &[u8]) -> Result {
+fn write_string(vm: &Vm<'_>, output: &mut Output, mut text: &[u8]) -> Result {
     vm.charge(text.len() / 8)?;
-    output.push(b'"');
+    output.append_uncounted(b"\"");
     let needs_escape = |byte: &u8| matches!(byte, 0..32 | b'"' | b'\\' | b'/' | 127);
     while let Some(index) = text.iter().position(needs_escape) {
-        vm.append(output, &text[..index])?;
+        output.append(vm, &text[..index])?;
         if let Some((_, letter)) = ESCAPES.iter().find(|(byte, _)| *byte == text[index]) {
-            vm.append(output, &[b'\\', *letter])?;
+            output.append(vm, &[b'\\', *letter])?;
         } else {
             let digit = |value: u8| b"0123456789abcdef"[usize::from(value & 15)];
-            vm.append(output, b"\\u00")?;
-            output.extend([digit(text[index] >> 4), digit(text[index])]);
+            output.append(vm, b"\\u00")?;
+            output.append_uncounted(&[digit(text[index] >> 4), digit(text[index])]);
         }
         text = &text[index + 1..];
     }
-    vm.append(output, text)?;
-    vm.append(output, b"\"")
+    output.append(vm, text)?;
+    output.append(vm, b"\"")
 }
 
 fn refuse(vm: &mut Vm<'_>, value: Value, reason: &str) -> Error {

@@ -1,5 +1,6 @@
 //! The `cmsgpack` library. As in Redis, it has no binary and no extension types.
 
+use super::output::Output;
 use super::{Functions, shape};
 use crate::{Id, Result, Value, Vm, number};
 
@@ -22,17 +23,15 @@ pub(super) const FUNCTIONS: Functions = &[
 fn pack(vm: &mut Vm<'_>) -> Result {
     let has_input = !vm.arguments().is_empty();
     vm.require(has_input, 0, "MessagePack pack needs input.")?;
-    let mut output = Vec::new();
-    for value in vm.arguments() {
-        write(vm, &mut output, *value, 0)?;
-    }
-    vm.push_string(output)
+    Output::push_result(vm, |vm, output| {
+        (vm.arguments().iter()).try_for_each(|value| write(vm, output, *value, 0))
+    })
 }
 
-fn write(vm: &Vm<'_>, output: &mut Vec<u8>, value: Value, depth: usize) -> Result {
+fn write(vm: &Vm<'_>, output: &mut Output, value: Value, depth: usize) -> Result {
     let mut header = |(tag, size): (u8, usize), bits: u64| {
-        vm.append(output, &[tag])?;
-        vm.append(output, &bits.to_be_bytes()[8 - size..])
+        output.append(vm, &[tag])?;
+        output.append(vm, &bits.to_be_bytes()[8 - size..])
     };
     match value {
         Value::Boolean(value) => header((0xc2 + u8::from(value), 0), 0),
@@ -51,7 +50,7 @@ fn write(vm: &Vm<'_>, output: &mut Vec<u8>, value: Value, depth: usize) -> Resul
                 length => long_form(0xda, length),
             };
             header(form, text.len() as u64)?;
-            vm.append(output, text)
+            output.append(vm, text)
         }
         Value::Table(table) if depth < PACK_DEPTH_MAX => {
             let (count, largest) = shape(vm, table);

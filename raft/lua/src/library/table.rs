@@ -1,6 +1,7 @@
 //! The `table` library.
 
 use super::Functions;
+use super::output::Output;
 use crate::heap::VALUE_BYTES;
 use crate::{Id, Result, Value, Vm};
 
@@ -30,21 +31,22 @@ fn concat(vm: &mut Vm<'_>) -> Result {
     let separator = vm.optional(2, Vm::text_argument)?.unwrap_or_default();
     let (table, length) = list(vm)?;
     let (first, last) = (vm.integer_or(3, 1)?, vm.integer_or(4, length)?);
-    let mut joined = Vec::new();
-    for index in first..=last {
-        let value = vm.get(table, index);
-        let Some(text) = vm.to_text(value) else {
-            let kind = value.type_name();
-            return Err(vm.error(format!(
-                "invalid value ({kind}) at index {index} in table for 'concat'"
-            )));
-        };
-        vm.append(&mut joined, &text)?;
-        if index < last {
-            vm.append(&mut joined, &separator)?;
+    Output::push_result(vm, |vm, joined| {
+        for index in first..=last {
+            let value = vm.get(table, index);
+            let Some(text) = vm.to_text(value) else {
+                let kind = value.type_name();
+                return Err(vm.error(format!(
+                    "invalid value ({kind}) at index {index} in table for 'concat'"
+                )));
+            };
+            joined.append(vm, &text)?;
+            if index < last {
+                joined.append(vm, &separator)?;
+            }
         }
-    }
-    vm.push_string(joined)
+        Ok(())
+    })
 }
 
 fn for_each(vm: &mut Vm<'_>) -> Result {

@@ -141,6 +141,11 @@ fn scripts_and_listings_have_the_rights_of_their_caller() {
     check(&eval("redis.call('del', 'a')"), &failure("User u"));
     check(&eval("redis.acl_check_cmd('get', 'a')"), ":1 ");
     check(&eval("redis.acl_check_cmd('get', 'b')"), "$-1 ");
+    check(&eval("redis.acl_check_cmd('get')"), "-ERR Wrong number");
+    check(
+        &eval("redis.acl_check_cmd('hello')"),
+        "-ERR redis.acl_check",
+    );
     check(&eval("redis.call('keys', '*')"), "*1 $1 a ");
     check("scan 0", "*2 $1 0 *1 $1 a ");
     check("dbsize", ":1 ");

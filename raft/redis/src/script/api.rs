@@ -15,7 +15,7 @@ use crate::context::caught;
 use crate::route::{DirectCommand, Route};
 use crate::table::Flag;
 use crate::types::stream::has_block_option;
-use crate::{Context, Error, Reply, Result};
+use crate::{Context, EXACT_FEATURES, Error, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
@@ -156,6 +156,17 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
     pub(super) fn fail(&self, error: Error) -> lua::Error {
         self.failure.set(Some(error));
         lua::Error::Host
+    }
+
+    /// Charges the memory of the script's reply, which its request holds after the run.
+    pub(super) fn charge_reply(&self, bytes: usize) -> lua::Result {
+        let context = self.context.borrow();
+        if !context.has_features(EXACT_FEATURES) {
+            return Ok(());
+        }
+        context
+            .charge(bytes as u64)
+            .map_err(|error| self.fail(error))
     }
 
     fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
@@ -313,7 +324,7 @@ fn set_replication(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
 }
 
 /// The rows of the node's commands may differ between replicas, so only a user with all rights is
-/// said to have them.
+/// said to have them. Another user gets an error, and below feature version 22 `false`.
 fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     let arguments = match command(vm)? {
         Ok(arguments) => arguments,
@@ -322,12 +333,20 @@ fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     let rights = host.context.borrow().rights;
     let rights = rights.filter(|rights| !rights.are_all());
     let found = find(&host.context.borrow(), &arguments);
+    let is_exact = host.context.borrow().has_features(EXACT_FEATURES);
     match found {
         Some(row) if rights.is_some() && row.takes(arguments.len()) => {
             let missing = host.context.borrow().missing_right(row, &arguments);
             vm.push(missing.map_err(|error| host.fail(error))?.is_none())
         }
+        Some(_) if rights.is_some() && is_exact => {
+            raise(vm, "Wrong number of args for redis.acl_check_cmd()")
+        }
         Some(_) => vm.push(rights.is_none()),
+        None if is_refused(&arguments[0]) && rights.is_some() && is_exact => raise(
+            vm,
+            "redis.acl_check_cmd() cannot check a command that scripts cannot call",
+        ),
         None if is_refused(&arguments[0]) => vm.push(rights.is_none()),
         None => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
     }

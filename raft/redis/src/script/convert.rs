@@ -1,16 +1,11 @@
-//! Replies to Lua values and back. `version` is the protocol that `redis.setresp` chose.
+//! Replies to Lua values, and values to arguments. `version` is the protocol that `redis.setresp` chose.
 
 use bytes::Bytes;
-use kelp_lua::{Id, Result, Value, Vm, truncate};
+use kelp_lua::{Result, Value, Vm};
 use kelp_wire::RespVersion;
 
 use crate::Reply;
 use crate::number::format_float;
-
-/// Nesting of a script's reply. Replies are encoded, decoded and dropped by recursion.
-const DEPTH_MAX: usize = 200;
-/// The counted size of an item of a reply. A table that appears twice counts twice.
-const ITEM_BYTES: usize = 48;
 
 pub(super) fn to_value(vm: &mut Vm<'_>, reply: &Reply, version: RespVersion) -> Result<Value> {
     let is_v3 = version == RespVersion::V3;
@@ -82,88 +77,6 @@ pub(super) fn error_table(vm: &mut Vm<'_>, text: &[u8]) -> Result<Value> {
     record(vm, &[("err", text)])
 }
 
-pub(super) fn to_reply(
-    vm: &mut Vm<'_>,
-    value: Value,
-    version: RespVersion,
-    depth: usize,
-) -> Result<Reply> {
-    vm.allocate(ITEM_BYTES)?;
-    Ok(match value {
-        Value::String(string) => Reply::Bulk(bytes(vm, string)?),
-        Value::Number(number) => Reply::Integer(truncate(number)),
-        Value::Boolean(value) if version == RespVersion::V3 => Reply::Boolean(value),
-        Value::Boolean(true) => Reply::Integer(1),
-        Value::Table(_) if depth == DEPTH_MAX => Reply::Error("ERR reached lua stack limit".into()),
-        Value::Table(table) => match scalar(vm, table)? {
-            Some(reply) => reply,
-            None => aggregate(vm, table, version, depth + 1)?,
-        },
-        _ => Reply::Null,
-    })
-}
-
-/// The reply for a table such as `{ok = 'OK'}`.
-fn scalar(vm: &mut Vm<'_>, table: Id) -> Result<Option<Reply>> {
-    Ok(Some(
-        if let Value::String(string) = vm.field(table, "err") {
-            let text = bytes(vm, string)?;
-            Reply::Error(text.slice_ref(trim_line_ends(until_zero(&text))))
-        } else if let Value::String(string) = vm.field(table, "ok") {
-            let text = bytes(vm, string)?;
-            Reply::Simple(text.slice_ref(until_zero(&text)))
-        } else if let Value::Number(number) = vm.field(table, "double") {
-            Reply::Double(without_nan_sign(number))
-        } else if let Value::String(string) = vm.field(table, "big_number") {
-            let digits = bytes(vm, string)?.into_iter();
-            Reply::BigNumber(
-                digits
-                    .map(|byte| if b"\r\n".contains(&byte) { b' ' } else { byte })
-                    .collect(),
-            )
-        } else if let Value::Table(inner) = vm.field(table, "verbatim_string")
-            && let Value::String(format) = vm.field(inner, "format")
-            && let Value::String(string) = vm.field(inner, "string")
-        {
-            let format = std::array::from_fn(|index| *vm.text(format).get(index).unwrap_or(&b' '));
-            Reply::Verbatim(format, bytes(vm, string)?)
-        } else {
-            return Ok(None);
-        },
-    ))
-}
-
-fn aggregate(vm: &mut Vm<'_>, table: Id, version: RespVersion, depth: usize) -> Result<Reply> {
-    let (mut items, mut cursor) = (Vec::new(), 0);
-    for (name, has_values) in [("map", true), ("set", false)] {
-        let Value::Table(inner) = vm.field(table, name) else {
-            continue;
-        };
-        while let Some((key, value)) = vm.next(inner, &mut cursor) {
-            items.push(to_reply(vm, key, version, depth)?);
-            if has_values {
-                items.push(to_reply(vm, value, version, depth)?);
-            }
-        }
-        return Ok(if has_values {
-            Reply::Map(items)
-        } else {
-            Reply::Set(items)
-        });
-    }
-    loop {
-        match vm.get(table, items.len() + 1) {
-            Value::Nil => return Ok(Reply::Array(items)),
-            element => items.push(to_reply(vm, element, version, depth)?),
-        }
-    }
-}
-
-fn bytes(vm: &mut Vm<'_>, string: Id) -> Result<Bytes> {
-    vm.allocate(vm.text(string).len())?;
-    Ok(vm.text(string).clone().into())
-}
-
 /// The arguments of a command, up to the first value that is none. A number keeps all its digits,
 /// unlike in `tostring`.
 pub(super) fn to_arguments(vm: &Vm<'_>, values: &[Value]) -> Vec<Bytes> {
@@ -194,7 +107,7 @@ pub(super) fn to_arguments(vm: &Vm<'_>, values: &[Value]) -> Vec<Bytes> {
 }
 
 /// Processors disagree on the sign of a computed NaN.
-fn without_nan_sign(number: f64) -> f64 {
+pub(super) fn without_nan_sign(number: f64) -> f64 {
     if number.is_nan() {
         f64::NAN.abs()
     } else {
@@ -207,7 +120,7 @@ pub(super) fn until_zero(text: &[u8]) -> &[u8] {
     &text[..text.iter().take_while(|byte| **byte != 0).count()]
 }
 
-fn trim_line_ends(mut text: &[u8]) -> &[u8] {
+pub(super) fn trim_line_ends(mut text: &[u8]) -> &[u8] {
     while let [rest @ .., b'\r' | b'\n'] = text {
         text = rest;
     }

@@ -13,10 +13,11 @@ use kelp_wire::RespVersion;
 
 use super::api::{Access, Globals, ScriptHost};
 use super::cache::{Program, TOP_LEVELS_BYTES_MAX, TopLevel};
-use super::convert::{self, until_zero};
+use super::convert::until_zero;
 use super::header::Flags;
 use super::libraries::Function;
 use super::register::Registry;
+use super::result::{ITEM_BYTES, build, measure};
 use crate::{Context, Error, Reply, Result};
 
 /// The work of one step. A script that only computes reaches its step limit before the budget.
@@ -255,7 +256,9 @@ fn reply(
     name: &dyn Display,
 ) -> lua::Result<Reply> {
     let Err(lua::Error::Raised(error)) = result else {
-        return convert::to_reply(vm, result?, host.version(), 0);
+        let value = result?;
+        host.charge_reply(ITEM_BYTES * measure(vm, value, 0)?)?;
+        return Ok(vm.uncounted(|vm| build(vm, value, host.version(), 0)));
     };
     let position = match vm.position(0).or_else(|| vm.position(1)) {
         Some((source, line)) => format!("{}:{line}", String::from_utf8_lossy(&source)),

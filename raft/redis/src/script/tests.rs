@@ -68,6 +68,18 @@ fn a_cyclic_reply_is_bounded() {
 }
 
 #[test]
+fn the_items_of_a_reply_count_towards_the_budget() {
+    let shared = "eval 'local t = {} for i = 1, 14 do t = {t, t} end return t' 0";
+    let mut server = Server::new();
+    server.environment.work_max = 4 << 20;
+    assert!(!server.outcome(shared).is_over_budget);
+    let three_times = transaction(vec![split(shared); 3]);
+    assert!(server.execute(&three_times).is_over_budget);
+    server.features = crate::EXACT_FEATURES - 1;
+    assert!(!server.execute(&three_times).is_over_budget);
+}
+
+#[test]
 fn an_error_table_without_a_message_is_reported() {
     let reply = Server::new().run("eval 'error({})' 0");
     assert!(reply.starts_with("-ERR unknown error script: "), "{reply}");

@@ -44,3 +44,30 @@ fn a_read_allocates_nothing_for_a_row() {
     let mut pairs = counts.iter().zip(limits);
     assert!(pairs.all(|(count, limit)| count.1 <= limit.1), "{counts:?}");
 }
+
+#[test]
+fn a_result_that_shared_tables_take_over_the_limit_is_refused_without_its_memory() {
+    let doubled = "local t = {('x'):rep(1e4)} for i = 1, 15 do t = {t, t} end";
+    for code in [
+        "local t = {} t[1] = t t[2] = t return t".to_owned(),
+        "local t = {map = {}} t.map[t] = t return t".to_owned(),
+        format!("{doubled} return t"),
+        format!("{doubled} return cjson.encode(t)"),
+        format!("{doubled} return cmsgpack.pack(t)"),
+        "local t, s = {}, ('x'):rep(1e6) for i = 1, 99 do t[i] = s end return table.concat(t)"
+            .into(),
+    ] {
+        let (mut server, mut reply) = (Server::new(), String::new());
+        let line = format!("eval \"{code}\" 0");
+        let counted = allocation_counter::measure(|| reply = server.run(&line));
+        assert_eq!(
+            reply,
+            "-ERR script exceeded the memory limit; nothing was changed"
+        );
+        assert!(
+            counted.bytes_max < 16 << 20,
+            "{code}: {}",
+            counted.bytes_max
+        );
+    }
+}
