@@ -49,8 +49,6 @@ pub enum Opcode {
     MultiSet,
     Delete,
     Unlink,
-    FlushDatabase,
-    FlushAll,
 }
 
 /// What a pop removes. That decides how the node puts it back.

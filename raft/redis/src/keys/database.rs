@@ -11,7 +11,7 @@ use crate::collection::copy::Image;
 use crate::context::WRITE_WORK;
 use crate::layout::{ELEMENT, RECORD, join, prefix_span};
 use crate::number::parse_integer;
-use crate::route::{DirectCommand, Opcode};
+use crate::route::DirectCommand;
 use crate::table::commands;
 use crate::{Context, DATABASE_COUNT, Direction, Error, Event, Reply, Result};
 
@@ -24,9 +24,9 @@ commands! {
     Server:
     "dbsize" 1 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::DatabaseSize) => dbsize, "1.0.0"
         "Counts the keys of the database." { forbidden_with: &["keyspace"] };
-    "flushall" -1 [Write Dangerous; ClearsAllDatabases] NoKey: All Write, Opcode(Opcode::FlushAll) => flushall, "1.0.0"
+    "flushall" -1 [Write Dangerous; ClearsAllDatabases] NoKey: All Write, Log => flushall, "1.0.0"
         "Empties all databases." { forbidden_with: &["keyspace"] };
-    "flushdb" -1 [Write Dangerous; ClearsDatabase] NoKey: All Write, Opcode(Opcode::FlushDatabase) => flushdb, "1.0.0"
+    "flushdb" -1 [Write Dangerous; ClearsDatabase] NoKey: All Write, Log => flushdb, "1.0.0"
         "Empties the database." { forbidden_with: &["keyspace"] };
     "memory|usage" -3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::usage, "4.0.0"
         "Estimates the stored bytes of a key.";

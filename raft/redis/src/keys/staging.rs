@@ -3,7 +3,8 @@
 //! A collection that is over the budget is copied by a series of `kelp.stage` commands. The rows go
 //! below the destination under a new id, where no command sees them until the last step writes the
 //! record. A marker row, whose key is the prefix itself, holds the progress. `store` writes large
-//! results in the same way. A staged removal needs no such rows: each of its steps is visible.
+//! results in the same way. A staged removal needs no such rows, because each of its steps is visible.
+//! Only the logs of releases up to 0.4.0 have one.
 //!
 //! Invariant: whatever deletes staged rows also deletes their marker, so a copy is never partial.
 
@@ -87,7 +88,7 @@ pub fn staged_targets(database: u8, arguments: &[Bytes]) -> Vec<(u8, &Bytes)> {
             targets
         });
     }
-    if command.staging().is_none() && extras.staged_removal.is_none() {
+    if command.staging().is_none() {
         return Vec::new();
     }
     let first = command.keys_of(arguments).into_iter().take(1);

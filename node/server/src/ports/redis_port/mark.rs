@@ -38,6 +38,4 @@ pub(super) enum Wait {
     Request,
     /// A Redis request that waits for its outcome once it was sent.
     Pop,
-    /// One chunk of a flush or of a large delete.
-    Chunk,
 }

@@ -30,7 +30,7 @@ pub(super) enum Turn {
     Pipelined,
     /// Only its like may follow.
     With(RunKey),
-    /// It may have to be sent again: a chunked delete, or a command whose slot may move.
+    /// It may have to be sent again, because its slot may move.
     Last,
     /// It neither changes nor shows what later data commands do: PUBLISH, CLIENT ID.
     AfterEarlier,

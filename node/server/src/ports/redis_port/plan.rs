@@ -49,8 +49,6 @@ pub(super) enum Place {
     Blocking,
     /// Through the log, in steps if its result is large.
     Staged,
-    /// Through the log, in chunks if need be.
-    Delete(Deletion),
     /// In a task, outside the lane.
     Task(Work),
     Shard(Target),
@@ -79,16 +77,11 @@ pub(super) enum Form {
     Operation(Opcode),
     /// The batches of MSET.
     Puts,
+    /// The batch of a DEL or UNLINK of several keys.
+    Deletes,
     Request,
     /// A request whose elements are put back if its reply is not delivered.
     Pop,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Deletion {
-    Keys,
-    Database,
-    AllDatabases,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -142,7 +135,7 @@ pub(super) fn plan(
         (route, _) if facts.transaction.is_open() && is_queued(route) => Place::Queued,
         // WATCH notes its keys before it is relayed.
         (_, Locality::Here | Locality::MayMove) | (Route::Node(NodeCommand::Transaction(_)), _) => {
-            own_place(command, arguments, locality, facts)
+            own_place(command, arguments, facts)
         }
         (_, Locality::Elsewhere(target)) => Place::Shard(target),
         (_, Locality::Spread) => Place::Spread,
@@ -225,22 +218,13 @@ fn locate(
 
 /// The place of a command that this shard executes.
 #[inline]
-fn own_place(
-    command: &'static Command,
-    arguments: &Arguments<'_>,
-    locality: Locality,
-    facts: &Facts<'_>,
-) -> Place {
+fn own_place(command: &'static Command, arguments: &Arguments<'_>, facts: &Facts<'_>) -> Place {
     if facts.node.slots.is_some()
         && let Some(work) = work_among_shards(command, arguments, facts)
     {
         return Place::Task(work);
     }
     match command.route {
-        // In chunks, it could not follow its slot.
-        Route::Opcode(Opcode::Delete | Opcode::Unlink) if locality == Locality::MayMove => {
-            Place::Log(Form::Request)
-        }
         Route::Opcode(opcode) => opcodes::place_of(opcode, arguments, facts),
         Route::Stateless | Route::Container => Place::Immediate,
         Route::View => Place::View(Reading::Handler),

@@ -1,10 +1,9 @@
 //! The ways of running a command, by its [`Place`].
 //!
-//! A runner has its own state, and gets the [`Parts`] that all share. Blocking commands and deletes
+//! A runner has its own state, and gets the [`Parts`] that all share. Blocking commands
 //! also get the [`Log`]. Otherwise a runner passes a command on with [`Parts::hand_to`].
 
 pub(super) mod blocking;
-mod delete;
 pub(super) mod incoming;
 pub(super) mod log;
 pub(super) mod node;
@@ -28,7 +27,6 @@ use crate::ports::connections::lane::RequestOutcome;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 use blocking::Blocking;
-use delete::Delete;
 use incoming::Incoming;
 use log::Log;
 use node::NodeCommands;
@@ -42,7 +40,6 @@ pub(super) struct Runners {
     pub(super) log: Log,
     pub(super) blocking: Blocking,
     staged: Staged,
-    delete: Delete,
     pub(super) relay: Relay,
     pub(super) node: NodeCommands,
 }
@@ -59,13 +56,12 @@ impl Runners {
             log: Log::default(),
             blocking: Blocking::default(),
             staged: Staged::default(),
-            delete: Delete::default(),
             relay: Relay::default(),
             node: NodeCommands::default(),
         }
     }
 
-    /// Starts a command at its place. The first three need no copy of its arguments.
+    /// Starts a command at its place. The first two need no copy of its arguments.
     #[inline]
     pub(super) fn start(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
         self.staged.note(
@@ -76,7 +72,6 @@ impl Runners {
         match plan.place {
             Place::View(reading) => self.view.start(parts, reading, incoming),
             Place::Log(form) => self.log.start(parts, form, incoming),
-            Place::Delete(deletion) => self.delete.start(parts, &mut self.log, deletion, incoming),
             _ => self.start_copied(parts, plan, incoming),
         }
     }
@@ -130,21 +125,14 @@ impl Runners {
                 (RequestOutcome::Written(outcome), Wait::Pop) => {
                     self.log.pops.popped(parts, mark, outcome);
                 }
-                (RequestOutcome::Written(outcome), Wait::Chunk) => {
-                    self.delete
-                        .chunk_written(parts, &mut self.log, mark, &outcome);
-                }
                 (RequestOutcome::Written(_), Wait::Read | Wait::SecondRead) => {
                     unreachable!("a write waits for its outcome")
                 }
                 (RequestOutcome::Served(result), _) => view::served(parts, mark, result),
-                (RequestOutcome::Refused(refusal), wait) => {
+                (RequestOutcome::Refused(refusal), _) => {
                     let failure = lane_failure(refusal, &parts.context.port);
                     self.log.pops.remove(mark.slot);
-                    match wait {
-                        Wait::Chunk => self.delete.refuse_chunk(parts, mark, failure),
-                        _ => parts.refuse(mark, failure),
-                    }
+                    parts.refuse(mark, failure);
                 }
             }
             // Now, so that the next reply goes straight to the output.
@@ -186,7 +174,7 @@ impl Runners {
         let (command, mark) = (incoming.command, incoming.open(parts));
         let words = incoming.arguments.take_words();
         match plan.place {
-            Place::View(_) | Place::Log(_) | Place::Delete(_) => unreachable!("it has started"),
+            Place::View(_) | Place::Log(_) => unreachable!("it has started"),
             Place::Immediate => node::answer_at_once(parts, mark, command, words),
             Place::Script => match parts.connection.single_call(words) {
                 call if parts.context.writing_scripts.contains(&call) => {

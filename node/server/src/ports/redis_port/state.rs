@@ -2,7 +2,6 @@
 //!
 //! They know neither their owners nor each other, except that a transaction owns its watched keys.
 
-mod chunked_delete;
 mod pipeline;
 mod reply_clock;
 mod reply_order;
@@ -13,7 +12,6 @@ mod tracking;
 mod transaction;
 mod watched_keys;
 
-pub(super) use chunked_delete::ChunkedDelete;
 pub(super) use pipeline::Pipeline;
 pub(super) use reply_clock::ReplyClock;
 pub(super) use reply_order::{ReplyMode, ReplyOrder};

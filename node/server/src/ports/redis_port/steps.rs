@@ -145,10 +145,6 @@ pub(super) async fn stage(context: &RedisContext, call: &Call) -> Result<Option<
             );
         }
         let had_begun = !step.request.commands[0][STATE].is_empty();
-        // Each step of a removal changes its key, and it holds none.
-        if had_begun && has_time && sources.is_empty() {
-            wait_for_targets(context, call).await;
-        }
         if let ControlFlow::Break(executed) = take_step(context, &mut step).await? {
             return Ok(executed);
         }

@@ -402,7 +402,6 @@ fn the_targets_of_a_command_are_the_keys_that_its_steps_change() {
         ("move a 2", "2a 1a"),
         ("zunionstore a 2 b c", "1a"),
         ("restore a 0 payload", "1a"),
-        ("xgroup delconsumer a g c", "1a"),
         ("copy a b db", ""),
         ("lrem a 0 x", ""),
     ] {

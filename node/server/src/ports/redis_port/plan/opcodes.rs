@@ -14,11 +14,14 @@ use kelp_redis::route::Opcode;
 use kelp_wire::RespArguments;
 
 use super::facts::Facts;
-use super::{Deletion, Form, Place, Reading};
+use super::{Form, Place, Reading};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::answer::{Answer, value_too_large};
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::relay::NUMBERED_WORDS_MAX;
+
+/// A batch counts its parts in 16 bits.
+const BATCH_KEYS_MAX: usize = u16::MAX as usize;
 
 /// The place of a command with an opcode. It needs a Redis request for its options, its errors,
 /// notifications and eviction, or because its user lacks the right of the opcode, which is all that
@@ -45,9 +48,8 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
             REQUEST
         }
         Opcode::Unlink if !allows(Action::Delete) => REQUEST,
-        Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 2 => {
-            Place::Delete(Deletion::Keys)
-        }
+        Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 1 + BATCH_KEYS_MAX => REQUEST,
+        Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 2 => Place::Log(Form::Deletes),
         Opcode::Delete | Opcode::Unlink => Place::Log(Form::Operation(opcode)),
         Opcode::MultiSet | Opcode::Key(_)
             if settings.is_some_and(|settings| settings != Settings::default()) =>
@@ -65,15 +67,7 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
         }
         Opcode::MultiSet => Place::Log(Form::Puts),
         // These use their opcodes only while the feature version has no Redis requests.
-        Opcode::FlushDatabase
-        | Opcode::FlushAll
-        | Opcode::Key(KeyOpcode::Expire(_) | KeyOpcode::Persist)
-            if settings.is_some() =>
-        {
-            REQUEST
-        }
-        Opcode::FlushDatabase => Place::Delete(Deletion::Database),
-        Opcode::FlushAll => Place::Delete(Deletion::AllDatabases),
+        Opcode::Key(KeyOpcode::Expire(_) | KeyOpcode::Persist) if settings.is_some() => REQUEST,
         Opcode::Key(_) => match operation_of(opcode, arguments) {
             Some((_, operation)) if may_log(operation) => Place::Log(Form::Operation(opcode)),
             _ => REQUEST,

@@ -166,7 +166,7 @@ fn check_features(
     // Every version knows the opcodes.
     if matches!(
         place,
-        Place::View(Reading::Get) | Place::Log(Form::Operation(..) | Form::Puts) | Place::Delete(_)
+        Place::View(Reading::Get) | Place::Log(Form::Operation(..) | Form::Puts | Form::Deletes)
     ) {
         return Ok(());
     }

@@ -94,7 +94,7 @@ fn a_usual_command_is_planned_without_a_copy() {
 fn options_choose_the_place() {
     let case = Case::new();
     case.check("set k v get", "Log(Request)");
-    case.check("del k l", "Delete(Keys)");
+    case.check("del k l", "Log(Deletes)");
     case.check("sort k", "View");
     case.check("sort k STORE l", "Log");
     case.check("xread streams k 0", "View");
@@ -115,7 +115,7 @@ fn the_ordinary_port_relays_what_the_cluster_mode_port_redirects() {
     let mut case = Case::sharded();
     case.check("set a v", "Shard(Slot(15495))");
     case.check("mget a b", "Spread");
-    case.check("del c c", "Log(Request)");
+    case.check("del c c", "Log(Deletes)");
     case.check("watch a", "Transaction(Watch)");
     case.check("spublish a m", "Publish");
     case.check("rename a b", "CrossSlot");

@@ -28,7 +28,7 @@ use crate::ports::redis_port::plan::has_block_option;
 use crate::ports::redis_port::pops::{Hold, Popped, RETRY_TIME_MAX, warn_of_loss};
 use crate::ports::relay::{Broken, Doubt, Fate, Lease, cancel};
 
-/// A longer DEL or MSET may be several commands of the log, which one number cannot cover.
+/// A longer MSET may be several commands of the log, which one number cannot cover.
 pub(crate) const NUMBERED_WORDS_MAX: usize = 1 << 16;
 
 pub(super) struct Pending {
@@ -73,9 +73,7 @@ impl Nature {
         match command.route {
             _ if call.request.is_transaction && commands.iter().any(may_write) => Self::Write,
             Route::Node(NodeCommand::Transaction(_)) => Self::BoundRead,
-            Route::Opcode(Opcode::Delete | Opcode::Unlink | Opcode::MultiSet)
-                if commands[0].len() > NUMBERED_WORDS_MAX =>
-            {
+            Route::Opcode(Opcode::MultiSet) if commands[0].len() > NUMBERED_WORDS_MAX => {
                 Self::Unrepeatable
             }
             _ if command.pop().is_some() => Self::Pop,

@@ -60,14 +60,10 @@ impl Log {
                 let (answer, operation) =
                     operation_of(opcode, incoming.arguments).expect("the plan has found it");
                 mark.wait = Wait::Write(*answer);
-                self.submit(
-                    parts,
-                    mark,
-                    parts.connection.database,
-                    std::slice::from_ref(operation),
-                );
+                self.submit(parts, mark, std::slice::from_ref(operation));
             }
             Form::Puts => self.set_all(parts, mark, incoming.arguments.sent),
+            Form::Deletes => self.delete_all(parts, mark, incoming.arguments.sent),
             Form::Request | Form::Pop => {
                 let keeps_elements = matches!(form, Form::Pop) && is_pop(parts, mark);
                 self.request(
@@ -123,7 +119,7 @@ impl Log {
             (ReplyStatus::TryAgain, Some(call)) => {
                 parts.alone(mark, async move { context.propose(&call).await }, then);
             }
-            (ReplyStatus::TransactionTooLarge, Some(call)) => {
+            (ReplyStatus::TransactionTooLarge, Some(call)) if call.staging().is_some() => {
                 let staged = async move {
                     match stage(&context, &call).await? {
                         Some(executed) => Ok(executed),
@@ -339,7 +335,7 @@ pub(crate) fn enqueue(
         .connection
         .numbers
         .as_deref()
-        .filter(|_| operations.len() == 1 && mark.wait != Wait::Chunk);
+        .filter(|_| operations.len() == 1);
     let encode = |buffer: &mut bytes::BytesMut| {
         for operation in operations {
             let head = operation

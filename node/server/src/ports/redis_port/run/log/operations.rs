@@ -16,7 +16,7 @@ use crate::ports::redis_port::execute::request_too_large;
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::plan::opcodes::size_failure;
 use crate::ports::redis_port::run::parts::Parts;
-use crate::ports::redis_port::timeouts::{PIECE_TIME_MAX, REPLY_TIME_MAX};
+use crate::ports::redis_port::timeouts::REPLY_TIME_MAX;
 
 impl Log {
     /// MSET key value [key value ...]: atomic for any number of keys.
@@ -39,22 +39,38 @@ impl Log {
         self.write_batches(parts, mark, Answer::Ok, &batches);
     }
 
+    /// DEL or UNLINK, with as many keys as one batch takes.
+    pub(crate) fn delete_all(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        arguments: RespArguments<'_>,
+    ) {
+        let (mut batch, features) = (BatchBuilder::new(), parts.facts().admission.features);
+        for key in arguments.from(1) {
+            if let Some(failure) = size_failure(&OperationRef::Delete { key }, features) {
+                return parts.refuse(mark, failure);
+            }
+            batch.delete(key).expect("the plan has counted the keys");
+        }
+        let keys = arguments.len() - 1;
+        self.write_batches(
+            parts,
+            mark,
+            Answer::Deleted { keys },
+            batch.finish().as_slice(),
+        );
+    }
+
     /// Hands checked operations to the proposer, which are executed together.
     pub(crate) fn submit(
         &mut self,
         parts: &mut Parts,
         mark: Mark,
-        database: u8,
         operations: &[OperationRef<'_>],
     ) {
-        if matches!(mark.wait, Wait::Chunk) {
-            // Each chunk has its own timeout.
-            let now = parts.now();
-            parts.replies.clock.begin(now);
-            parts.replies.clock.allow(PIECE_TIME_MAX);
-        } else {
-            parts.replies.clock.allow(time_for(operations));
-        }
+        let database = parts.connection.database;
+        parts.replies.clock.allow(time_for(operations));
         let footprint = match operations {
             [only] if self.compares_keys(parts) => Footprint::of_operation(database, only),
             _ => Footprint::Everything,
@@ -63,7 +79,7 @@ impl Log {
         self.supplies.forget(footprint);
     }
 
-    pub(crate) fn write_batches(
+    fn write_batches(
         &mut self,
         parts: &mut Parts,
         mut mark: Mark,
@@ -82,7 +98,7 @@ impl Log {
             return parts.refuse(mark, request_too_large(parts.features()));
         }
         mark.wait = Wait::Write(answer);
-        self.submit(parts, mark, parts.connection.database, &batches);
+        self.submit(parts, mark, &batches);
     }
 }
 

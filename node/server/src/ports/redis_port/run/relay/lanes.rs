@@ -72,9 +72,7 @@ impl Lanes {
             && !command.is(Property::WrapsCommand);
         match plan.place {
             Place::Shard(target) if is_plain && is_batched(command) => self.of_target(target),
-            Place::View(_) | Place::Log(_) | Place::Delete(_)
-                if is_plain && plan.locality == Locality::Here =>
-            {
+            Place::View(_) | Place::Log(_) if is_plain && plan.locality == Locality::Here => {
                 Some(self.shards.own)
             }
             Place::Immediate if command.route == Route::Direct(DirectCommand::Ping) => {
