@@ -1,8 +1,8 @@
 //! Keeps the live bytes below `maxmemory`. Only the leader works, and only while a limit is set.
 //!
 //! A walk over one read view measures the live bytes and ranks the keys. The result plus all bytes
-//! written since is an upper estimate, which decides when to walk again. Writes are refused only after a
-//! measurement. Far above the limit, [`relief`] evicts without one.
+//! written since is an upper estimate, which decides when to walk again. Far from the limit, [`relief`]
+//! evicts, and starts or ends `OOM`, without a measurement.
 
 mod relief;
 mod usage;
@@ -158,10 +158,7 @@ impl Evictor<'_> {
         let evictable_bytes = candidates.offered_bytes();
         let is_full = bytes.saturating_sub(evictable_bytes) > limit;
         if is_full != settings.is_full {
-            let mut command = settings.conditional_command("kelp.full");
-            command.push(u8::from(is_full).to_string().into());
-            maintenance::propose(replica, command).await?;
-            tracing::info!(is_full, bytes, limit, "the maxmemory state has changed");
+            self.set_full(settings, is_full, bytes).await?;
         }
         let conflict_count = std::mem::take(&mut self.conflict_count);
         if bytes > limit && evictable_bytes > 0 {
@@ -186,6 +183,16 @@ impl Evictor<'_> {
             limit,
             refresh_at,
         })
+    }
+
+    /// Starts or ends `OOM`.
+    async fn set_full(&self, settings: Settings, is_full: bool, bytes: u64) -> Option<()> {
+        let mut command = settings.conditional_command("kelp.full");
+        command.push(u8::from(is_full).to_string().into());
+        maintenance::propose(self.replica, command).await?;
+        let limit = settings.maxmemory;
+        tracing::info!(is_full, bytes, limit, "the maxmemory state has changed");
+        Some(())
     }
 
     async fn walk(

@@ -1,7 +1,8 @@
-//! Evicts without a measurement, when the data grows faster than it is measured (docs/adr/0078).
+//! Keeps the limit without a measurement, when the data changes faster than it is measured (docs/adr/0078).
 //!
 //! The node's sample of the rows gives the excess and a threshold of rank. A walk evicts the keys
-//! up to that rank as it meets them, so the cost of a key does not grow with the data.
+//! up to that rank as it meets them, so the cost of a key does not grow with the data. If the
+//! policy keeps too much, `OOM` starts instead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,29 +28,38 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 type Ranking = Arc<dyn Fn(&SizedKey) -> Option<Rank> + Send + Sync>;
 
 impl Evictor<'_> {
-    /// `None` if it has failed, or has evicted so that a measurement in progress is of no use.
+    /// `None` if it has failed, or has changed the state so that a measurement in progress is of no use.
     pub(super) async fn relieve(&mut self, settings: Settings) -> Option<()> {
         let (replica, limit) = (self.replica, settings.maxmemory);
+        if settings.is_full {
+            self.pacing.exempt(0);
+            let estimate = replica.raft.counts().estimate(replica.raft.now());
+            if estimate.is_complete && estimate.bytes < target_of(settings) {
+                self.set_full(settings, false, estimate.bytes).await;
+                return None;
+            }
+            return Some(());
+        }
         let (mark, mut has_evicted) = (limit.saturating_add(limit / EXCESS_DIVISOR), false);
         while replica.clock.monotonic() >= self.survey_at {
-            let Some(ranking) = self
-                .ranking(settings)
-                .filter(|_| self.sampled_bytes() > mark)
-            else {
+            if self.sampled_bytes() <= mark {
                 self.pacing.exempt(0);
                 break;
-            };
-            let started = replica.clock.monotonic();
+            }
+            let (ranking, started) = (self.ranking(settings), replica.clock.monotonic());
             let survey = self.survey(Arc::clone(&ranking)).await?;
             if replica.raft.features() >= COSTS_FEATURES {
-                self.pacing
-                    .exempt(survey.uncounted_bytes + survey.kept_bytes.saturating_sub(limit));
+                self.pacing.exempt(survey.uncounted_bytes);
+            }
+            if survey.kept_bytes > mark {
+                self.set_full(settings, true, survey.live_bytes).await;
+                return None;
             }
             // Rows that are newer than the survey may be those of a copy in progress.
             let is_over = survey.live_bytes > mark;
             let elapsed = replica.clock.monotonic().saturating_duration_since(started);
             let is_relieved = is_over && self.evict_lowest(settings, &survey, ranking).await?;
-            // Only a measurement starts OOM, so it must go on while that may be due.
+            // Near the limit only a measurement starts OOM, so it must go on while that may be due.
             if is_relieved && survey.kept_bytes <= limit {
                 has_evicted = true;
             } else {
@@ -65,15 +75,14 @@ impl Evictor<'_> {
         raft.counts().estimate(raft.now()).bytes
     }
 
-    fn ranking(&self, settings: Settings) -> Option<Ranking> {
-        let order = settings.eviction_order().filter(|_| !settings.is_full)?;
+    fn ranking(&self, settings: Settings) -> Ranking {
         let (usage, now) = (Arc::clone(&self.usage), self.replica.clock.monotonic());
         let unix_offset = self.replica.raft.now().unix_offset;
-        Some(Arc::new(move |key| {
-            settings
-                .may_evict(key.deadline)
-                .then(|| usage.rank(order, key, unix_offset, now))
-        }))
+        Arc::new(move |key| {
+            let order = settings.eviction_order();
+            let order = order.filter(|_| settings.may_evict(key.deadline))?;
+            Some(usage.rank(order, key, unix_offset, now))
+        })
     }
 
     async fn survey(&self, ranking: Ranking) -> Option<Survey> {

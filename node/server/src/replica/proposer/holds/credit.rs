@@ -1,10 +1,10 @@
-//! How much a node may add to a cache beyond what it has applied. docs/adr/0078 derives the bound.
+//! How much a node may add under `maxmemory` beyond what it has applied. docs/adr/0078 derives the bound.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_raft::COSTS_FEATURES;
+use kelp_raft::{COSTS_FEATURES, EXACT_FEATURES};
 use kelp_seams::Monotonic;
 
 use super::Holds;
@@ -36,6 +36,9 @@ const GROUP_DIVISOR: u64 = 4;
 /// docs/redis/memory.md promises the bound for results up to that size.
 const UNBOUNDED_DIVISOR: u64 = 1_024;
 const UNBOUNDED_BYTES_MAX: u64 = 64 << 10;
+
+/// During `OOM`, writes are not paced beyond this fraction above the limit. It cannot end soon there.
+const REFUSED_EXCESS_DIVISOR: u64 = 4;
 
 /// Longer than a tick of the sender, which begins the wait again.
 const APPLY_TIME_MAX: Duration = Duration::from_secs(1);
@@ -104,20 +107,32 @@ impl Pacer {
         self.ledger.note_applied(replica.raft.last_applied())
     }
 
-    /// `None` if nothing is evicted.
+    /// `None` if writes are not paced.
     fn credit_of(&mut self, replica: &Replica, applied_bytes: u64) -> Option<Credit> {
         let raft = &replica.raft;
         let settings = raft.redis_settings()?;
         let limit = settings.maxmemory;
-        let evicts = limit != 0 && !settings.is_full && settings.eviction_order().is_some();
-        // An older leader does not report what it cannot evict.
-        if !evicts || raft.features() < COSTS_FEATURES {
+        let evicts = !settings.is_full && settings.eviction_order().is_some();
+        // An older leader does not report what it cannot evict, or starts OOM only after a measurement.
+        let needed = if evicts {
+            COSTS_FEATURES
+        } else {
+            EXACT_FEATURES
+        };
+        if limit == 0 || raft.features() < needed {
             return None;
         }
         let estimate = raft.counts().estimate(raft.now());
-        let bytes = estimate
+        let mut bytes = estimate
             .bytes
             .saturating_sub(replica.proposer.holds.exempt_bytes());
+        if settings.is_full {
+            // The writes must reach apply to be refused. But OOM may end before they do.
+            if bytes.saturating_sub(limit) > limit / REFUSED_EXCESS_DIVISOR {
+                return None;
+            }
+            bytes = bytes.min(limit - 1);
+        }
         let total = raft.counts().totals().evicted_keys;
         let evicted_count = self.evictions.take(total, replica.clock.monotonic());
         let key_count: u64 = estimate.databases.iter().map(|own| own.keys).sum();

@@ -117,6 +117,10 @@ impl Effects {
             Group::Geo | Group::Hash | Group::List | Group::Set | Group::SortedSet => {
                 if let [_, key, elements @ ..] = words {
                     self.row_bytes += (elements.len() * (key.len() + ROW_BYTES)) as u64;
+                    if matches!(command.group, Group::Geo | Group::SortedSet) {
+                        // A member is in its row and in the order.
+                        self.row_bytes += elements.iter().map(Bytes::len).sum::<usize>() as u64;
+                    }
                 }
                 !has_only_one_key(command)
             }

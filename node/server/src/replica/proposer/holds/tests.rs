@@ -64,6 +64,7 @@ fn a_write_pays_for_what_it_may_store() {
         ("xadd a * f v", 0),
         ("pfadd a m", 0),
         ("rpush list 1 2 3", 60),
+        ("zadd set 1 member", 45),
         ("setrange a 8000 x", 1_000),
         ("setbit a 8000 1", 1_000),
         ("copy a b", 1_000),
