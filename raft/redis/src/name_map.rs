@@ -1,7 +1,7 @@
 //! Hashes keys and names for tables in memory. The seed differs per process, so that clients cannot
 //! prepare names that collide. No result may depend on a hash, or on the order of such a table.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use std::sync::LazyLock;
 
@@ -10,6 +10,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A map by the names of members.
 pub(crate) type NameMap<V> = HashMap<Bytes, V, BuildHasherDefault<NameHasher>>;
+
+/// A set of such names.
+pub(crate) type NameSet = HashSet<Bytes, BuildHasherDefault<NameHasher>>;
 
 #[derive(Default)]
 pub(crate) struct NameHasher(u64);

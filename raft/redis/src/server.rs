@@ -137,5 +137,6 @@ fn configure(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn put_back(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    context.effects.is_put_back = true;
     context.call(crate::table::resolve(&arguments[1..])?, &arguments[1..])
 }

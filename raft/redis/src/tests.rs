@@ -5,6 +5,7 @@ mod bad_input;
 mod budget;
 mod encodings;
 pub(crate) mod in_place;
+mod many_inputs;
 mod pages;
 mod release_0_3;
 mod sizes;

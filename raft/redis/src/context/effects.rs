@@ -11,12 +11,15 @@ use crate::{Error, Event, Kind, Overlay, Reply, Result, Value};
 
 /// The effects of the running request. An abort takes all of them back, together with its writes.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct Effects {
     pub(super) events: Vec<Event>,
     pub(super) blocked: Option<Blocked>,
     /// Whether it wrote a row that a read view must not drop.
     pub(super) has_written: bool,
     pub(crate) has_changed_data: bool,
+    /// Whether it returns popped elements. A refusal would lose them.
+    pub(crate) is_put_back: bool,
     pub(crate) has_script_flushed: bool,
 }
 

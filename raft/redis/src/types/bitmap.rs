@@ -16,7 +16,8 @@ use crate::arguments::{integer, keyword};
 use crate::segments::Text;
 use crate::table::commands;
 use crate::{
-    Class, Context, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, keys,
+    Class, Context, EXACT_FEATURES, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply,
+    Result, keys,
 };
 
 commands! {
@@ -210,17 +211,27 @@ fn combine(
     operation: impl Fn(u8, u8) -> u8,
 ) -> Result<Vec<u8>> {
     let (mut result, mut padding) = (Vec::new(), initial);
+    // Behind this length, the zeros of a short source change nothing. Only AND clears bytes.
+    let mut clearable = if operation(0xFF, 0) == 0 {
+        usize::MAX
+    } else {
+        0
+    };
     for key in keys {
         let source = string_at(context, key)?;
+        let cleared = source.len()..result.len().min(clearable).max(source.len());
+        clearable = clearable.min(source.len());
         // Reading the source was charged; the rest of the result was not.
-        context.charge(result.len().saturating_sub(source.len()) as u64)?;
+        context.charge(if context.has_features(EXACT_FEATURES) {
+            cleared.len()
+        } else {
+            result.len().saturating_sub(source.len())
+        } as u64)?;
         result.resize(result.len().max(source.len()), padding);
         for (byte, other) in result.iter_mut().zip(&source) {
             *byte = operation(*byte, *other);
         }
-        for byte in &mut result[source.len()..] {
-            *byte = operation(*byte, 0);
-        }
+        result[cleared].fill(0);
         padding = operation(padding, 0);
     }
     Ok(result)

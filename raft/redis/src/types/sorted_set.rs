@@ -9,6 +9,7 @@ mod changes;
 mod combine;
 mod index;
 mod layout;
+mod long_names;
 mod lookup;
 mod order;
 mod part;

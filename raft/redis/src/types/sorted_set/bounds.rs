@@ -3,12 +3,13 @@
 use bytes::Bytes;
 
 use super::SortedSet;
+use super::long_names::locate_bound;
 use super::position::{ALL, NONE, SCORE_BYTES, after, after_score, before_score};
 use crate::arguments::{index_range, integer};
-use crate::collection::members::short_name;
+use crate::collection::members::{NAME_BYTES_MAX, short_name};
 use crate::layout::join;
 use crate::number::parse_float_lenient;
-use crate::{Context, Direction, Error, Result, Span};
+use crate::{Context, Direction, EXACT_FEATURES, Error, Result, Span};
 
 /// What the bounds of a range are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,12 +24,19 @@ pub(super) enum Bounds {
     /// Inclusive, and counted in the direction of the read.
     Ranks(i64, i64),
     Scores(Span),
-    /// Half-open short names. `None` is above all names.
-    Names(Option<Bytes>, Option<Bytes>),
+    /// Half-open.
+    Names(NameBound, NameBound),
+}
+
+/// A place among the names.
+pub(super) enum NameBound {
+    Before(Bytes),
+    After(Bytes),
+    End,
 }
 
 impl Bounds {
-    pub(super) fn parse(by: By, low: &[u8], high: &[u8]) -> Result<Self> {
+    pub(super) fn parse(by: By, low: &Bytes, high: &Bytes) -> Result<Self> {
         Ok(match by {
             By::Rank => Self::Ranks(integer(low)?, integer(high)?),
             By::Score => Self::Scores(score_bound(low, false)?..score_bound(high, true)?),
@@ -46,9 +54,7 @@ impl Bounds {
         let span = match self {
             _ if set.count() == 0 => NONE,
             Self::Scores(span) => span,
-            Self::Names(low, high) => {
-                locate_name(context, set, low)?..locate_name(context, set, high)?
-            }
+            Self::Names(low, high) => low.locate(context, set)?..high.locate(context, set)?,
             Self::Ranks(start, stop) => {
                 let ranks = index_range(start, stop, set.count());
                 let span = skip(context, set, ALL, direction, ranks.start)?;
@@ -80,22 +86,33 @@ pub(super) fn skip(
     })
 }
 
-/// The position where names reach `name`. As in Redis, names must ascend with the scores.
-fn locate_name(context: &Context<'_>, set: &SortedSet, name: Option<Bytes>) -> Result<Bytes> {
-    let name = match name {
-        None => return Ok(ALL.end),
-        Some(name) if name.is_empty() => return Ok(ALL.start),
-        Some(name) => name,
-    };
+impl NameBound {
+    fn locate(&self, context: &Context<'_>, set: &SortedSet) -> Result<Bytes> {
+        let (name, end): (_, &[u8]) = match self {
+            Self::End => return Ok(ALL.end),
+            Self::Before(name) if name.is_empty() => return Ok(ALL.start),
+            Self::Before(name) => (name, &[]),
+            Self::After(name) => (name, &[0]),
+        };
+        if name.len() <= NAME_BYTES_MAX || !context.has_features(EXACT_FEATURES) {
+            return locate_name(context, set, &join(&[&short_name(name), end]));
+        }
+        let first = locate_name(context, set, &after(&name[..NAME_BYTES_MAX]))?;
+        locate_bound(context, set, first, &join(&[name, end]))
+    }
+}
+
+/// The position where short names reach `name`. As in Redis, names must ascend with the scores.
+fn locate_name(context: &Context<'_>, set: &SortedSet, name: &[u8]) -> Result<Bytes> {
     let score = set.position_at(context, 0)?.slice(..SCORE_BYTES);
     let highest = set.position_at(context, set.count() - 1)?;
     if highest.starts_with(&score) {
-        return Ok(join(&[&score, &name]));
+        return Ok(join(&[&score, name]));
     }
     let (mut low, mut high) = (0, set.count());
     while low < high {
         let middle = u64::midpoint(low, high);
-        if set.position_at(context, middle)?[SCORE_BYTES..] < name[..] {
+        if set.position_at(context, middle)?[SCORE_BYTES..] < *name {
             low = middle + 1;
         } else {
             high = middle;
@@ -115,14 +132,12 @@ fn score_bound(text: &[u8], is_high: bool) -> Result<Bytes> {
     })
 }
 
-fn name_bound(text: &[u8], is_high: bool) -> Result<Option<Bytes>> {
-    match (text, is_high) {
-        (b"-", _) => Ok(Some(Bytes::new())),
-        (b"+", _) => Ok(None),
-        ([b'[', name @ ..], false) | ([b'(', name @ ..], true) => {
-            Ok(Some(join(&[&short_name(name)])))
-        }
-        ([b'[' | b'(', name @ ..], _) => Ok(Some(after(&short_name(name)))),
+fn name_bound(text: &Bytes, is_high: bool) -> Result<NameBound> {
+    match (&text[..], is_high) {
+        (b"-", _) => Ok(NameBound::Before(Bytes::new())),
+        (b"+", _) => Ok(NameBound::End),
+        ([b'[', ..], false) | ([b'(', ..], true) => Ok(NameBound::Before(text.slice(1..))),
+        ([b'[' | b'(', ..], _) => Ok(NameBound::After(text.slice(1..))),
         _ => Err(Error::of("ERR min or max not valid string range item")),
     }
 }

@@ -5,17 +5,20 @@ use std::ops::Range;
 use bytes::Bytes;
 use kelp_seams::ColdSort;
 
-use super::part::{HashWindow, Part, cost_of};
+use super::part::{HashWindow, InputUse, MemberCosts, Part};
 use super::position::{ALL, ordered, score_of};
 use super::{Item, SortedSet, charge_sort, items_reply, store};
 use crate::arguments::{at_least, integer, keyword, next, shown};
 use crate::collection::Collection;
 use crate::collection::members::{HASH_END, hash_of};
 use crate::context::ROW_WORK;
-use crate::name_map::NameMap;
+use crate::name_map::{NameMap, NameSet};
 use crate::number::parse_float;
 use crate::types::set::Operation;
-use crate::{Context, Direction, Error, Kind, Reply, Result, Row};
+use crate::{Context, Direction, EXACT_FEATURES, Error, Kind, Reply, Result, Row, Rows};
+
+/// Also a lookup in an absent key takes time.
+const LOOKUP_WORK: u64 = 8;
 
 /// The part of a stored union, intersection or difference that starts at the hash `from`.
 /// `kind` is the type of the result, and decides the syntax of the command.
@@ -31,18 +34,29 @@ pub(crate) fn combined_part(
     if kind == Kind::Set && sets.clone().flatten().any(|set| set.kind != kind) {
         return Err(Error::wrong_type());
     }
-    // A union scans all inputs. The others scan the first and look its members up in the rest.
-    let (scanned_count, reads_per_member) = match operation {
-        Operation::Union => (sets.len(), 1),
-        _ => (1, sets.len() as u64),
-    };
+    let (mut uses, mut scanned) = (Vec::new(), Vec::new());
+    for (at, (input, _)) in query.inputs.iter().enumerate() {
+        let is_inline = input.collection().is_none_or(Collection::is_inline);
+        uses.push(if at == 0 || query.scans(context, operation, input) {
+            scanned.extend(input.collection());
+            InputUse::Scanned { is_inline }
+        } else {
+            let inline_work = is_inline.then(|| LOOKUP_WORK + input.count());
+            InputUse::Probed { inline_work }
+        });
+    }
     let key_bytes = arguments.iter().map(Bytes::len).fold(0, usize::max);
+    let costs = MemberCosts::new(context, kind, key_bytes, &uses);
     let mut window = HashWindow::starting_at(from);
-    for set in sets.take(scanned_count).flatten() {
+    for set in scanned {
+        if set.is_inline() {
+            for (name, _) in set.inline.elements() {
+                window.add(name, &costs);
+            }
+            continue;
+        }
         for row in set.members_within(context, window.hashes.clone()) {
-            let name = row?.0;
-            if !window.add(&name, reads_per_member * cost_of(&name, key_bytes)) && !set.is_inline()
-            {
+            if !window.add(&row?.0, &costs) {
                 break;
             }
         }
@@ -156,6 +170,18 @@ impl Query {
         self
     }
 
+    /// Whether an input after the first is read whole. Otherwise the members of the first are looked
+    /// up in it, which for a difference would cost their number for each small input.
+    fn scans(&self, context: &Context<'_>, operation: Operation, input: &Input) -> bool {
+        match operation {
+            Operation::Union => true,
+            Operation::Intersection => false,
+            Operation::Difference => {
+                input.count() <= self.inputs[0].0.count() && context.has_features(EXACT_FEATURES)
+            }
+        }
+    }
+
     fn run(&self, context: &Context<'_>, operation: Operation) -> Result<Vec<Item>> {
         match operation {
             Operation::Union => self.union(context),
@@ -226,14 +252,24 @@ impl Query {
 
     /// The members of the first input that are in all others, or for a difference in none.
     fn filter_first(&self, context: &Context<'_>, operation: Operation) -> Result<Vec<Item>> {
-        /// Also a lookup in an absent key takes time.
-        const LOOKUP_WORK: u64 = 8;
         let (first, weight) = &self.inputs[0];
+        let (scanned, probed): (Vec<_>, Vec<_>) =
+            (self.inputs[1..].iter()).partition(|(input, _)| self.scans(context, operation, input));
+        let mut excluded = NameSet::default();
+        for (input, _) in scanned {
+            for item in input.items(context, self.hashes.clone()) {
+                context.charge(ROW_WORK)?;
+                excluded.insert(item?.0);
+            }
+        }
         let mut items = Vec::new();
         'members: for item in first.items(context, self.hashes.clone()) {
             let (name, score) = item?;
+            if excluded.contains(&name) {
+                continue;
+            }
             let mut total = zero_if_nan(score * weight);
-            for (other, weight) in &self.inputs[1..] {
+            for (other, weight) in &probed {
                 context.charge(LOOKUP_WORK)?;
                 match (other.score(context, &name)?, operation) {
                     (Some(score), Operation::Intersection) => {
@@ -302,14 +338,26 @@ impl Input {
         hashes: Option<Range<u64>>,
     ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
         if let Some((set, hashes)) = self.collection().zip(hashes) {
-            let rows = set.members_within(context, hashes.clone());
-            let rows = rows.filter_map(move |row| {
-                let wanted = |row: Row| {
-                    let is_within = hashes.contains(&hash_of(&row.0));
-                    Ok((is_within && set.is_live(context, &row)?).then_some(row))
-                };
-                row.and_then(wanted).transpose()
-            });
+            let is_within = {
+                let hashes = hashes.clone();
+                move |name: &[u8]| hashes.contains(&hash_of(name))
+            };
+            let rows: Rows<'a> = if set.is_inline() {
+                // Each step passes all inline members, so it shares only those that it takes.
+                let elements = set
+                    .inline
+                    .elements()
+                    .filter(move |(name, _)| is_within(name));
+                let share = |text| set.inline.share(text);
+                Box::new(elements.map(move |(name, value)| Ok((share(name), share(value)))))
+            } else {
+                Box::new(set.members_within(context, hashes).filter_map(move |row| {
+                    let wanted = |row: Row| {
+                        Ok((is_within(&row.0) && set.is_live(context, &row)?).then_some(row))
+                    };
+                    row.and_then(wanted).transpose()
+                }))
+            };
             return Box::new(rows.map(|row| match (row?, set.kind) {
                 ((name, _), Kind::Set) => Ok((name, 1.0)),
                 ((name, score), _) => Ok((name, score_of(&score)?)),

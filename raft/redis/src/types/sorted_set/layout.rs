@@ -7,6 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::changes::Change;
+use super::long_names::refuse_ties;
 use super::order::{Batch, Items, Order, visit_ranks};
 use super::position::{self, SCORE_BYTES, score_of};
 use super::{Item, LONG_RUN_COUNT, charge_sort};
@@ -178,6 +179,8 @@ impl SortedSet {
             }
         }
         order.apply(context, set, batch)?;
+        let written = moved().filter_map(|(name, change)| Some((*name, change.new?)));
+        refuse_ties(context, set, written)?;
         set.flags |= flags_for(set.count, changes.iter().map(|(name, _)| &name[..]));
         self.save(context, event)
     }
@@ -373,7 +376,11 @@ pub(crate) fn extend(
     }
     order.apply(context, set, batch)?;
     set.flags |= flags_for(set.count, items.iter().map(|(name, _)| &name[..]));
-    Ok(())
+    refuse_ties(
+        context,
+        set,
+        items.iter().map(|(name, score)| (name, *score)),
+    )
 }
 
 /// Changes members of an inline set. A single change that fits leaves the other elements encoded.
@@ -420,7 +427,12 @@ fn extend_inline(
     set.count = elements.len() as u64;
     set.flags |= flags_for(set.count, elements.iter().map(|(name, _)| *name));
     if Inline::would_be_overfull(&elements, context.environment.inline_count_max) {
-        return Order::create(context, set, &elements);
+        Order::create(context, set, &elements)?;
+        return refuse_ties(
+            context,
+            set,
+            items.iter().map(|(name, score)| (name, *score)),
+        );
     }
     elements.sort_by_key(|(name, score)| (*score, *name));
     set.inline = Inline::of(&elements);

@@ -1,6 +1,7 @@
 //! Sorted sets against recorded replies of redis-server, and what replies do not show.
 
 mod cost;
+mod long_names;
 mod model;
 
 use std::time::Duration;
