@@ -2,10 +2,13 @@
 //!
 //! SET does not read the deadline that it replaces, so it cannot remove that deadline's row. A distant
 //! deadline is therefore filed at an earlier time that the renewals of its key share. They overwrite
-//! one row, which holds the deadline. See `docs/formats/redis.md`.
+//! one row, which holds the deadline. See `docs/formats/redis.md`. No write removes a row:
+//! the sweep does that at its time, and [`obsolete`] earlier.
 //!
 //! Invariant: for each deadline in a record, the index has a row of the same time scale whose time
 //! and value are not later.
+
+pub mod obsolete;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -23,6 +26,18 @@ pub fn filing_time(now: u64, deadline: u64, key: &[u8]) -> u64 {
     }
     let step = 1 << (left.ilog2() - 1);
     deadline - deadline.wrapping_add(xxh3_64(key)) % step
+}
+
+/// The times after `now` at which `deadline` was filed or moved, if that happened up to `now`. The
+/// latest is first.
+fn filing_times(now: u64, deadline: u64, key: &[u8]) -> Vec<u64> {
+    let shifted = deadline.wrapping_add(xxh3_64(key));
+    let steps = deadline.saturating_sub(now).max(2).ilog2() - 1..u64::BITS;
+    let filed = steps.map(|bits| deadline.saturating_sub(shifted % (1 << bits)));
+    let times = std::iter::once(deadline).chain(filed);
+    let mut times: Vec<_> = times.take_while(|time| *time > now).collect();
+    times.dedup();
+    times
 }
 
 /// The value of a row at `time`. With the deadline in it, the sweep moves the row without a lookup.

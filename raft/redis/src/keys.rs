@@ -10,6 +10,7 @@ pub(crate) mod transfer;
 use bytes::Bytes;
 
 use crate::collection::maintenance;
+use crate::expiry_index::obsolete;
 use crate::opcode::{KeyOpcode, TimeForm};
 use crate::route::Opcode::Key;
 use crate::route::{DirectCommand, Opcode};
@@ -31,6 +32,7 @@ commands! {
     "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::UnixSeconds), "7.0.0"
         "Returns the deadline in Unix seconds.";
     "kelp.maintain" -2 [Write Internal] NoKey, Log => maintenance::maintain, "7.2.0" "Converts collections and deletes their removed members.";
+    "kelp.prune" 3 [Write Internal] NoKey, Log => obsolete::prune, "7.2.0" "Deletes rows of the expiry index that no deadline needs.";
     "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
     "kelp.stage" -3 [Write DenyOom Internal; WrapsCommand] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
     "keys" 2 [ReadOnly Dangerous; PassesValues] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"

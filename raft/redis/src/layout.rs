@@ -10,8 +10,8 @@ use crate::{Error, Result, Span};
 pub const RECORD: u8 = 0x01;
 /// The first byte of the key of a collection's row.
 pub const ELEMENT: u8 = 0x05;
-const EXPIRY_CLOCK: u8 = 0x02;
-const EXPIRY_DATE: u8 = 0x06;
+pub(crate) const EXPIRY_CLOCK: u8 = 0x02;
+pub(crate) const EXPIRY_DATE: u8 = 0x06;
 pub(crate) const GLOBAL: u8 = 0x07;
 
 /// Kind, flags, revision and deadline.
@@ -70,6 +70,22 @@ pub enum Deadline {
     Clock(u64),
     /// In Unix time, for an absolute one.
     Date(u64),
+}
+
+impl Deadline {
+    /// The time on its own scale.
+    pub(crate) fn millis(self) -> u64 {
+        let (Self::Clock(millis) | Self::Date(millis)) = self;
+        millis
+    }
+
+    /// Another time on the same scale.
+    pub(crate) fn with_millis(self, millis: u64) -> Self {
+        match self {
+            Self::Clock(_) => Self::Clock(millis),
+            Self::Date(_) => Self::Date(millis),
+        }
+    }
 }
 
 /// The record of a user key.
@@ -227,6 +243,19 @@ pub(crate) fn expiry_key(deadline: Deadline, database: u8, key: &[u8]) -> Bytes 
         Deadline::Date(date) => (EXPIRY_DATE, date),
     };
     join(&[&[kind], &millis.to_be_bytes(), &[database], key])
+}
+
+/// The inverse of `expiry_key`.
+pub(crate) fn decode_expiry_key(row: &[u8]) -> Option<(Deadline, u8, &[u8])> {
+    let (kind, rest) = row.split_first()?;
+    let (millis, rest) = rest.split_first_chunk()?;
+    let (database, key) = rest.split_first()?;
+    let time = match *kind {
+        EXPIRY_CLOCK => Deadline::Clock,
+        EXPIRY_DATE => Deadline::Date,
+        _ => return None,
+    };
+    Some((time(u64::from_be_bytes(*millis)), *database, key))
 }
 
 /// The common prefix of a collection's rows. The escaping keeps the order of user keys.

@@ -22,11 +22,15 @@ const WORK_MAX: u64 = 1 << 20;
 /// The commands and options that need feature version 9.
 const NEW_EXAMPLES: &str = include_str!("../testdata/examples_0_3.txt");
 
+/// The files of examples belong to the golden logs of earlier feature versions.
+const PRUNE_EXAMPLE: &str = r#"kelp.prune "\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00a" "\x02\xff""#;
+
 /// At least one call of each data command, on the keys of [`fixture`].
 fn examples() -> impl Iterator<Item = Vec<Bytes>> {
     let lines = include_str!("../testdata/examples.txt").lines();
     let own = include_str!("../testdata/examples_own.txt").lines();
-    lines.chain(NEW_EXAMPLES.lines()).chain(own).map(split)
+    let lines = lines.chain(NEW_EXAMPLES.lines()).chain(own);
+    lines.chain([PRUNE_EXAMPLE]).map(split)
 }
 
 pub(crate) fn fixture(inline_count_max: usize) -> Server {

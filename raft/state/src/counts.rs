@@ -32,7 +32,7 @@ use exact::{KeyScan, Tracked};
 use journal::{Journal, Position};
 
 pub use estimates::Estimate;
-pub use samples::{DatabaseCounts, SlotCounts};
+pub use samples::{DatabaseCounts, IndexSample, SlotCounts};
 pub use scope::KeyScope;
 
 /// The counts of one replica's state.

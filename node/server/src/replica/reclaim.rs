@@ -1,9 +1,11 @@
 //! Deletes the rows of collections that no record names, such as one that SET has replaced, and logs
 //! the maintenance of the others: their conversion to pages, and the rest of a large removal. It also
-//! deletes the old replies of KELP.ONCE.
+//! deletes the old replies of KELP.ONCE, and the obsolete rows of the [`expiry_index`].
 //!
 //! The leader checks the keys that were replaced (docs/adr/0080). For all else it walks slowly from
 //! collection to collection. It proposes only when it finds work.
+
+mod expiry_index;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +37,7 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, disk
     tokio::join!(
         follow_replaced(&replica, &*executor),
         walk(&replica, &*executor, &disk),
+        expiry_index::run(&replica, &*executor),
     );
 }
 

@@ -16,7 +16,7 @@ use crate::number::long_double::LongDouble;
 use crate::number::parse_integer;
 use crate::table::commands;
 use crate::{Context, Error, Kind, Reply, Result};
-pub(crate) use deadlines::{Purge, has_due_field, purge, schedule_expiry};
+pub(crate) use deadlines::{Purge, earliest_date, has_due_field, purge, schedule_expiry};
 use fields::{Field, Hash};
 
 commands! {

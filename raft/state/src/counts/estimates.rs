@@ -14,10 +14,12 @@ use kelp_storage::{IndexedBatch, ReadView};
 use super::deleted_ranges::DeletedRanges;
 use super::replaced::Replaced;
 use super::sample::ByHash;
-use super::samples::{DatabaseCounts, Samples, SlotCounts, hash_of};
+use super::samples::{
+    DatabaseCounts, IndexSample, Samples, SlotCounts, expiry_index_spans, hash_of,
+};
 use super::spans::Spans;
 use super::{StateCounts, lock};
-use crate::model::ReplicatedTime;
+use crate::model::{Deadline, ReplicatedTime, StampMillis};
 use crate::state::{EXPIRY, EXPIRY_DATE, RECORD, REDIS, StateError, StateView};
 
 /// A step of a walk is repeated if more rows are written while it reads. They take 2 MiB.
@@ -87,7 +89,7 @@ impl Estimates {
 
     /// Notes a batch, and returns how many expired keys it removes or replaces.
     ///
-    /// The sweep deletes a record and then its row of the expiry index, which nothing else deletes.
+    /// The sweep deletes a record and then its row of the expiry index. Nothing else deletes a due row.
     /// Expired keys that a put replaces before the sweep are estimated.
     pub(super) fn add(&mut self, batch: &IndexedBatch, now: ReplicatedTime) -> u64 {
         let mut ranges = batch.deleted_ranges().iter().peekable();
@@ -106,10 +108,7 @@ impl Estimates {
                 if let (RECORD, Some(replaced)) = (key[0], &mut self.replaced) {
                     replaced.write(hash, key, value);
                 }
-                if let Some(written) = &mut self.written {
-                    written.hashes.insert(hash);
-                    (self.written).take_if(|written| written.hashes.len() > WRITTEN_COUNT_MAX);
-                }
+                self.note_written(hash);
                 match (self.samples.write(hash, key, value), value) {
                     (Some((old, weight)), Some(_)) if now.has_reached(old) => {
                         expired_count += weight;
@@ -117,20 +116,37 @@ impl Estimates {
                     (_, None) if key[0] == RECORD => deleted_record = Some(&key[1..]),
                     _ => {}
                 }
-            } else if let ([EXPIRY | EXPIRY_DATE, rest @ ..], None) = (&key[..], value) {
-                let indexed = rest.get(size_of::<u64>()..);
-                expired_count += u128::from(indexed.is_some() && deleted_record.take() == indexed);
+            } else if let [EXPIRY | EXPIRY_DATE, ..] = key[..] {
+                let hash = hash_of(key);
+                self.note_written(hash);
+                self.samples.write(hash, key, value);
+                if value.is_none()
+                    && let Some(indexed) = key_if_due(key, now)
+                {
+                    expired_count += u128::from(deleted_record.take() == Some(indexed));
+                }
             }
         }
         u64::try_from(expired_count).unwrap_or(u64::MAX)
     }
 
+    #[inline]
+    fn note_written(&mut self, hash: u64) {
+        if let Some(written) = &mut self.written {
+            written.hashes.insert(hash);
+            (self.written).take_if(|written| written.hashes.len() > WRITTEN_COUNT_MAX);
+        }
+    }
+
     /// The rest of the running walk, or of a new one if it is wanted.
     fn spans_to_walk(&mut self) -> Option<Spans> {
         if std::mem::take(&mut self.is_walk_wanted) && self.walk.is_none() {
-            let all = || [RECORD, REDIS, ELEMENT].map(|first| prefix_span(vec![first].into()));
-            let records = self.samples.begin_refill().filter(|_| self.is_complete);
-            self.walk = Some(Spans::new(records.unwrap_or_else(|| all().into())));
+            let all = || {
+                let live = [RECORD, REDIS, ELEMENT].map(|first| prefix_span(vec![first].into()));
+                live.into_iter().chain(expiry_index_spans()).collect()
+            };
+            let depleted = self.samples.begin_refill().filter(|_| self.is_complete);
+            self.walk = Some(Spans::new(depleted.unwrap_or_else(all)));
         }
         self.walk.clone()
     }
@@ -164,6 +180,15 @@ impl StateCounts {
         let _writing = lock(&self.writing);
         let rows = lock(&self.estimates).samples.rows();
         (rows, StateView::new(self.keyspace.view()))
+    }
+
+    /// A sample of up to `count_max` rows, from memory. If it needs a walk, the background work starts one.
+    pub fn sample_expiry_index(&self, count_max: usize) -> IndexSample {
+        let mut estimates = lock(&self.estimates);
+        let sample = estimates.samples.expiry_index(count_max);
+        estimates.is_walk_wanted |=
+            estimates.samples.is_index_depleted() && estimates.walk.is_none();
+        sample
     }
 
     /// The keys of one database, as in [`StateCounts::estimate`].
@@ -227,4 +252,14 @@ impl StateCounts {
         }
         Ok(estimates.walk.is_some())
     }
+}
+
+/// The database and the user key of a row of the expiry index, if its time has come.
+fn key_if_due(row: &[u8], now: ReplicatedTime) -> Option<&[u8]> {
+    let (millis, key) = row[1..].split_first_chunk()?;
+    let time = match (row[0], u64::from_be_bytes(*millis)) {
+        (EXPIRY, millis) => Deadline::Clock(StampMillis::new(millis)),
+        (_, millis) => Deadline::Date(millis),
+    };
+    now.has_reached(time).then_some(key)
 }

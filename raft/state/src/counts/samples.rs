@@ -1,4 +1,5 @@
-//! The samples of one state: of the keys of each database, and of the bytes of all live rows.
+//! The samples of one state: of the keys of each database, of the bytes of all live rows, and of
+//! the expiry index.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::deleted_ranges::DeletedRanges;
 use super::sample::Sample;
 use crate::model::{Deadline, ReplicatedTime};
-use crate::state::{RECORD, Record};
+use crate::state::{EXPIRY, EXPIRY_DATE, RECORD, Record};
 
 /// The deadlines of which the mean TTL is taken.
 const TTL_COUNT_MAX: usize = 512;
@@ -44,13 +45,25 @@ pub struct SlotCounts {
     pub is_exact: bool,
 }
 
+/// A part of the expiry index, chosen at random.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IndexSample {
+    /// The keys and values of the whole index.
+    pub bytes: u64,
+    /// The keys of some rows, each with its weight among these.
+    pub rows: Vec<(Bytes, u64)>,
+    /// The keys and values of all live rows.
+    pub data_bytes: u64,
+}
+
 #[derive(Default)]
 pub(super) struct Samples {
     /// By number, up to the highest that was written. Those that Redis lacks share the last place,
     /// which limits the memory.
     databases: Vec<Keys>,
     bytes: Sample<SizedRow>,
-    /// What `bytes` has yet to drop. One pass over it serves many ranges.
+    expiry_index: Sample<SizedRow>,
+    /// What these two have yet to drop. One pass over them serves many ranges.
     deleted: DeletedRanges,
 }
 
@@ -72,6 +85,11 @@ pub(super) fn hash_of(key: &[u8]) -> u64 {
     xxh3_64(key)
 }
 
+/// The two parts of the expiry index.
+pub(super) fn expiry_index_spans() -> [Span; 2] {
+    [EXPIRY, EXPIRY_DATE].map(|first| prefix_span(vec![first].into()))
+}
+
 impl Samples {
     /// Notes a put or a delete. If it replaces a sampled key with a deadline, returns that deadline
     /// and the number of keys that it stands for.
@@ -83,7 +101,7 @@ impl Samples {
     ) -> Option<(Deadline, u128)> {
         match value {
             Some(value) => self.put_row(hash, key, key.len() + value.len()),
-            None => drop(self.bytes.remove(hash)),
+            None => drop(self.sample_of(key).remove(hash)),
         }
         let [RECORD, database, ..] = *key else {
             return None;
@@ -125,9 +143,17 @@ impl Samples {
 
     pub(super) fn rows(&mut self) -> Vec<(Bytes, u64)> {
         self.drop_deleted();
-        let rows = self.bytes.weighted().filter(|(_, bytes)| *bytes > 0);
-        rows.map(|(row, bytes)| (Bytes::copy_from_slice(&row.key), bytes))
-            .collect()
+        weighted_keys(&self.bytes).collect()
+    }
+
+    /// The keys and values of the expiry index, and up to `count_max` of its rows at random.
+    pub(super) fn expiry_index(&mut self, count_max: usize) -> IndexSample {
+        self.drop_deleted();
+        IndexSample {
+            bytes: self.expiry_index.total(),
+            rows: weighted_keys(&self.expiry_index).take(count_max).collect(),
+            data_bytes: self.bytes.total(),
+        }
     }
 
     pub(super) fn key_count(&self, database: u8) -> u64 {
@@ -181,7 +207,11 @@ impl Samples {
         self.bytes.is_depleted() || self.databases.iter().any(Keys::is_depleted)
     }
 
-    /// Prepares the depleted samples for a walk. Returns the records that it must read, or `None`
+    pub(super) fn is_index_depleted(&self) -> bool {
+        self.expiry_index.is_depleted()
+    }
+
+    /// Prepares the depleted samples for a walk. Returns the spans that it must read, or `None`
     /// for all rows.
     pub(super) fn begin_refill(&mut self) -> Option<Vec<Span>> {
         let mut spans = Vec::new();
@@ -191,6 +221,10 @@ impl Samples {
                 keys.expiring.begin_refill();
                 spans.push(records_of(database));
             }
+        }
+        if self.expiry_index.is_depleted() {
+            self.expiry_index.begin_refill();
+            spans.extend(expiry_index_spans());
         }
         if self.bytes.is_depleted() {
             self.bytes.begin_refill();
@@ -202,6 +236,7 @@ impl Samples {
     pub(super) fn end_refill(&mut self) {
         self.drop_deleted();
         self.bytes.count_at_shift();
+        self.expiry_index.count_at_shift();
         for keys in &mut self.databases {
             keys.lasting.count_at_shift();
             keys.expiring.count_at_shift();
@@ -218,13 +253,21 @@ impl Samples {
             };
             (row, narrow(key.len()))
         };
-        let Some(row) = self.bytes.put(hash, narrow(size), new) else {
+        let sample = self.sample_of(key);
+        let Some(row) = sample.put(hash, narrow(size), new) else {
             return;
         };
         row.range_count = range_count;
-        if self.bytes.is_overfull() {
+        if sample.is_overfull() {
             self.drop_deleted();
-            self.bytes.shrink();
+            self.sample_of(key).shrink();
+        }
+    }
+
+    fn sample_of(&mut self, key: &[u8]) -> &mut Sample<SizedRow> {
+        match key {
+            [EXPIRY | EXPIRY_DATE, ..] => &mut self.expiry_index,
+            _ => &mut self.bytes,
         }
     }
 
@@ -232,6 +275,7 @@ impl Samples {
         if !self.deleted.is_empty() {
             let is_live = |row: &SizedRow| self.deleted.last_of(&row.key) <= row.range_count;
             self.bytes.retain(is_live);
+            self.expiry_index.retain(is_live);
             self.deleted.clear();
         }
     }
@@ -276,6 +320,11 @@ impl Keys {
         }
         sum / count.max(1)
     }
+}
+
+fn weighted_keys(sample: &Sample<SizedRow>) -> impl Iterator<Item = (Bytes, u64)> {
+    let rows = sample.weighted().filter(|(_, bytes)| *bytes > 0);
+    rows.map(|(row, bytes)| (Bytes::copy_from_slice(&row.key), bytes))
 }
 
 fn add_key<T>(sample: &mut Sample<T>, hash: u64, value: impl FnOnce() -> T) {

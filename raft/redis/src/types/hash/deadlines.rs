@@ -100,6 +100,11 @@ pub(crate) fn has_due_field(context: &Context<'_>, header: &[u8]) -> Result<bool
     Ok(has_passed(context, Summary::decode(header)?.earliest()))
 }
 
+/// The earliest deadline among the fields of the hash with this record.
+pub(crate) fn earliest_date(value: &Value) -> Result<Option<u64>> {
+    Ok(Summary::decode(Collection::header_of(value)?)?.earliest())
+}
+
 /// Schedules the sweep for the earliest field deadline of a hash, under its key and the current
 /// database.
 pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection) -> Result<()> {

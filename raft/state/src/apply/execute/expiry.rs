@@ -3,7 +3,8 @@
 //! Each record with a deadline has an entry in the expiry index, ordered by deadline. The index
 //! entry is not updated when the deadline changes or is cleared. The sweep compares it with the
 //! record, which is authoritative. From feature version 11, an entry can be earlier than its
-//! deadline, and the sweep then files the key again; see [`kelp_redis::expiry_index`].
+//! deadline, and the sweep then files the key again; see [`kelp_redis::expiry_index`]. That module
+//! also deletes distant entries that no deadline needs.
 //!
 //! Invariant: index entries are written only with future deadlines, so none appears below the time
 //! that a sweep has reached. For dates, this holds until the wall clocks are set back.

@@ -11,10 +11,16 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::{COSTS_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES};
+use crate::features::{COSTS_FEATURES, EXACT_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES};
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
-const LATER_COMMANDS: [&str; 4] = ["kelp.maintain", "kelp.forget", "kelp.get", "kelp.once"];
+const LATER_COMMANDS: [&str; 5] = [
+    "kelp.maintain",
+    "kelp.prune",
+    "kelp.forget",
+    "kelp.get",
+    "kelp.once",
+];
 
 /// The commands and options of feature version 13.
 const OWN_EXAMPLES: &str = include_str!("../../../../redis/testdata/examples_own.txt");
@@ -151,6 +157,27 @@ fn version_19_has_its_golden_replies_work_and_writes() {
         }
     }
     crate::testing::golden::check_text("applied_redis_19.txt", &golden);
+}
+
+/// Each line follows the earlier ones, and has the results below feature version 22 and at it.
+#[test]
+fn the_bounds_of_version_22_have_their_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
+    let mut replicas = [EXACT_FEATURES - 1, EXACT_FEATURES].map(|version| {
+        let mut replica = Replica::new();
+        replica.run_at(NOW, &[raise(version)]);
+        replica
+    });
+    let mut golden = String::new();
+    for line in include_str!("../../../../redis/testdata/examples_bounds.txt").lines() {
+        writeln!(golden, "{line:.80}").unwrap();
+        for replica in &mut replicas {
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            replica.run_at(NOW, &[redis(line)]);
+        }
+    }
+    crate::testing::golden::check_text("applied_bounds_22.txt", &golden);
 }
 
 #[test]

@@ -195,3 +195,24 @@ fn expired_keys_count_once_whether_the_sweep_or_a_write_removes_them() {
     state.sweep();
     assert_eq!(state.counts.totals().expired_keys, 4);
 }
+
+#[test]
+fn the_sample_of_the_expiry_index_outlasts_its_keys_and_a_restart_and_follows_a_prune() {
+    let mut counted = Counted::new();
+    counted.apply(&[raise(crate::features::EXACT_FEATURES)]);
+    counted.for_keys(100..900, |key| redis(&format!("set {key} v ex 9000000")));
+    counted.run("flushall");
+    let mut counted = counted.restarted();
+    counted.counts.complete_estimates();
+    counted.finish_upkeep();
+    let sample = counted.counts.sample_expiry_index(10);
+    assert_eq!((sample.bytes, sample.rows.len()), (800 * 24, 10));
+    counted.run("set key100 v ex 9000000; set key101 v ex 9000000");
+    let prune = r#"kelp.prune "\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00a" "\x02\xff""#;
+    counted.run(prune);
+    assert_eq!(counted.counts.sample_expiry_index(10).bytes, 2 * 24);
+    counted.run(&format!("del key100; {prune}"));
+    counted.apply(&[remove("key101"), redis(prune)]);
+    assert_eq!(counted.counts.sample_expiry_index(10).bytes, 0);
+    assert_eq!(counted.counts.totals().expired_keys, 0);
+}
