@@ -2,7 +2,8 @@
 //!
 //! `cargo run --release -p kelp-storage --example keyspaces_bench -- DIRECTORY COUNT` creates
 //! COUNT keyspaces in a new DIRECTORY, writes to each, and flushes, reads and drops them, with
-//! reopens in between. Memory and open files are read from `/proc`, so it needs Linux.
+//! reopens in between. Writes have `Durability::Os`.
+//! Memory and open files are read from `/proc`, so it needs Linux.
 
 #![expect(clippy::print_stdout, reason = "the lines are its result")]
 
@@ -10,7 +11,7 @@ use std::error::Error;
 use std::path::Path;
 
 use kelp_seams::Monotonic;
-use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams, StorageError, WriteBatch};
+use kelp_storage::{Database, Durability, Keyspace, Seams, StorageError, WriteBatch};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
@@ -19,7 +20,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let (directory, count) = (Path::new(directory), count.parse::<u32>()?);
     let seams = Seams::system()?;
-    let open = || Database::open(directory, DatabaseOptions::default(), seams.clone());
+    let open = || {
+        Database::builder(directory)
+            .durability(Durability::Os)
+            .open()
+    };
     let handles = |database: &Database| -> Result<Vec<Keyspace>, StorageError> {
         let names = (0..count).map(|number| format!("tenant {number}"));
         names.map(|name| database.keyspace(&name)).collect()

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
 
-use kelp_storage::{Bytes, Database, Keyspace, Result};
+use kelp_storage::{Bytes, Database, Durability, Keyspace, Result};
 
 struct Queue {
     /// Jobs by number. Numbers are big-endian, so that the keys sort numerically.
@@ -24,7 +24,9 @@ struct Queue {
 
 impl Queue {
     fn open(path: &Path) -> Result<Self> {
-        let jobs = Database::builder(path).open()?.keyspace("jobs")?;
+        // A write under the lock does not wait for the disk. The `sync` after it does.
+        let database = Database::builder(path).durability(Durability::Os).open()?;
+        let jobs = database.keyspace("jobs")?;
         let waiting = match (jobs.first_key_value()?, jobs.last_key_value()?) {
             (Some((first, _)), Some((last, _))) => number(&first)..number(&last) + 1,
             _ => 0..0,

@@ -7,8 +7,9 @@
 
 use std::error::Error;
 use std::ops::Range;
+use std::time::Duration;
 
-use kelp_storage::{CompactionStyle, Database, Keyspace, KeyspaceOptions, WriteBatch};
+use kelp_storage::{CompactionStyle, Database, Durability, Keyspace, KeyspaceOptions, WriteBatch};
 
 const SENSORS: Range<u16> = 0..10;
 const MINUTE: u64 = 60;
@@ -43,7 +44,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         compaction: CompactionStyle::SizeTiered,
         ..KeyspaceOptions::default()
     };
-    let database = Database::builder(&directory).open()?;
+    // A power failure may lose the measurements of the last second.
+    let soon = Durability::Interval(Duration::from_secs(1));
+    let database = Database::builder(&directory).durability(soon).open()?;
     let measurements = database.keyspace_with("measurements", options)?;
 
     for hour in 0..24 {

@@ -344,8 +344,18 @@ impl Database {
     /// Logged keyspaces are flushed first, unless the next open has little to replay.
     /// Later submissions are refused as closed. Views stay usable, but fail if the next open of the
     /// directory removes or overwrites data that they have not read yet.
-    pub fn close(&self) {
+    ///
+    /// After `Ok`, all logged writes are durable. Dropping the last handle also closes the database,
+    /// but can only log a failure.
+    ///
+    /// # Errors
+    /// [`StorageError::Poisoned`]: a write or sync of the log failed, now or earlier.
+    /// [`StorageError::Damaged`]: damage was found. In both cases the database is closed, and writes
+    /// that were not synced before may be lost. [`StorageError::Forked`]: nothing was done.
+    pub fn close(&self) -> Result<(), StorageError> {
+        self.shared.damage.check_process()?;
         self.shared.close();
+        self.shared.wal.check_sealed()
     }
 
     /// The damage found since the open, if any. After damage, no writes are accepted and no pending

@@ -211,7 +211,7 @@ impl Keyspace {
     }
 
     /// Calls [`write_with`](Self::write_with) with the handle's [`durability`](Self::durability).
-    /// By default, the write has reached the operating system on return.
+    /// By default, the write is synced to disk on return.
     ///
     /// # Errors
     /// See [`write_with`](Self::write_with).

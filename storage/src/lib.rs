@@ -19,8 +19,7 @@
 //!     println!("{name:?} {born:?}");
 //! }
 //!
-//! // The writes already survive a crash of the process. This protects them from a power failure.
-//! database.sync()?;
+//! database.close()?;
 //! # Ok::<(), kelp_storage::Error>(())
 //! ```
 //!
@@ -58,8 +57,9 @@
 //!
 //! # Guarantees
 //!
-//! - **Durability.** A write waits for its [`Durability`] level. After a crash, all keyspaces and
-//!   logs recover to the same point: only the newest writes can be missing.
+//! - **Durability.** By default a write returns when it is synced to disk; see [`Durability`]. After a
+//!   crash, all keyspaces and logs recover to the same point: only the
+//!   newest writes can be missing.
 //! - **Failures.** After a failed write or sync of the write-ahead log, the state on disk is
 //!   unknown, so writes stop; reads continue. A failed table write is retried from scratch.
 //!   Corruption is reported as an error and never returned as data.

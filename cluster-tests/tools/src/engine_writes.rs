@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use clap::Parser;
-use kelp_storage::{Database, Keyspace, KeyspaceOptions, WriteBatch};
+use kelp_storage::{Database, Durability, Keyspace, KeyspaceOptions, WriteBatch};
 
 const VALUE: [u8; 128] = [7; 128];
 
@@ -38,6 +38,7 @@ fn main() -> Result<()> {
         let directory = tempfile::tempdir()?;
         let open = || -> Result<Keyspace> {
             Ok(Database::builder(&directory)
+                .durability(Durability::Os)
                 .open()?
                 .keyspace_with("test", kind)?)
         };

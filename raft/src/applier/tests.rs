@@ -108,7 +108,7 @@ fn stalled_wait_ends_when_the_applier_or_database_stops() {
     };
     assert!(result_after(|full| full.applier.stop()).is_err());
     let closed = result_after(|full| {
-        full.database.close();
+        full.database.close().unwrap();
         full.executor.run_until_idle();
     });
     assert!(closed.is_ok());

@@ -4,7 +4,9 @@ use std::time::Instant;
 
 use anyhow::Result;
 use kelp_seams::{Rng, SeededRng};
-use kelp_storage::{Database, DatabaseOptions, Keyspace, KeyspaceOptions, Seams, WriteBatch};
+use kelp_storage::{
+    Database, DatabaseOptions, Durability, Keyspace, KeyspaceOptions, Seams, WriteBatch,
+};
 
 use crate::data::{Values, key, shuffled};
 use crate::rounds::medians;
@@ -29,7 +31,7 @@ pub fn compare(rounds: u64) -> Result<()> {
         let database = Database::open(&path, settings, Seams::system()?)?;
         let keyspace = database.keyspace_with("bench", options)?;
         if round == 0 {
-            fill(&database, &keyspace)?;
+            fill(&database, &keyspace.with_durability(Durability::Os))?;
         }
         lookup_absent(&keyspace, 1)?;
         let begun = Instant::now();

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use kelp_seams::{Rng, SeededRng};
-use kelp_storage::{Database, DatabaseOptions, Direction, Seams, WriteBatch};
+use kelp_storage::{Database, DatabaseOptions, Direction, Durability, Seams, WriteBatch};
 
 use crate::data::key;
 
@@ -22,7 +22,7 @@ pub fn measure(gibibytes: u64) -> Result<()> {
     let records = (gibibytes << 30) / (VALUE_BYTES + 16) as u64;
     let noise = noise();
     let (database, _) = open(directory.path())?;
-    let keyspace = database.keyspace("large")?;
+    let keyspace = database.keyspace("large")?.with_durability(Durability::Os);
     let begun = Instant::now();
     let mut ingest = database.ingest(&keyspace)?;
     for number in 0..records {
@@ -40,10 +40,10 @@ pub fn measure(gibibytes: u64) -> Result<()> {
     keyspace.flush();
     crate::engine::settle(&database);
     println!(
-        "| 10,000 writes between them, and all work that follows | {:.1} s |",
+        "| 10,000 writes at `Durability::Os` between them, and all work that follows | {:.1} s |",
         begun.elapsed().as_secs_f64()
     );
-    database.close();
+    database.close()?;
     drop((keyspace, database));
 
     let (database, opened) = open(directory.path())?;

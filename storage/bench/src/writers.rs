@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use kelp_seams::{Rng, SeededRng};
-use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams, WriteBatch};
+use kelp_storage::{Database, Durability, Keyspace, WriteBatch};
 
 use crate::data::{Values, key};
 use crate::rounds::medians;
@@ -24,8 +24,9 @@ pub fn compare(rounds: u64) -> Result<()> {
 
 fn measure(threads: usize, keyspaces: usize) -> Result<f64> {
     let directory = tempfile::tempdir_in(".")?;
-    let options = DatabaseOptions::default();
-    let database = Database::open(directory.path(), options, Seams::system()?)?;
+    let database = Database::builder(&directory)
+        .durability(Durability::Os)
+        .open()?;
     let keyspaces = (0..keyspaces).map(|number| database.keyspace(&number.to_string()));
     let keyspaces = keyspaces.collect::<Result<Vec<_>, _>>()?;
     let (count, ends) = (AtomicU64::new(0), AtomicBool::new(false));

@@ -35,6 +35,7 @@ fn main() -> ExitCode {
             keyspace.write(batch("child")).map(drop),
             database.keyspace("other").map(drop),
             database.raise_boot().map(drop),
+            database.close(),
         ];
         let is_refused = |result| matches!(result, &Err(StorageError::Forked));
         let are_refused = results.iter().all(is_refused);
@@ -42,7 +43,6 @@ fn main() -> ExitCode {
             eprintln!("the child may go on: {results:?}");
         }
         drop(keyspace);
-        database.close();
         drop(database);
         // SAFETY: exits at once, without dropping state inherited from the parent.
         unsafe { libc::_exit(i32::from(!are_refused)) }

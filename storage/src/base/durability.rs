@@ -17,11 +17,11 @@ pub enum Durability {
     /// Buffered in memory, up to several MiB.
     Buffered,
     /// Written to the operating system.
-    #[default]
     Os,
     /// Written to the operating system, and synced within this time.
     Interval(Duration),
     /// Synced to disk. Concurrent writers share one sync.
+    #[default]
     Always,
 }
 

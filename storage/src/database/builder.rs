@@ -14,7 +14,7 @@ use crate::base::error::OpenError;
 /// # let path = tempfile::tempdir()?;
 /// let database = Database::builder(&path)
 ///     .cache_bytes(256 << 20)
-///     .durability(Durability::Always)
+///     .durability(Durability::Os)
 ///     .open()?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -58,7 +58,7 @@ impl DatabaseBuilder {
         self
     }
 
-    /// Sets the durability of the writes that take no options. Default [`Durability::Os`].
+    /// Sets the durability of the writes that take no options. Default [`Durability::Always`].
     pub fn durability(mut self, durability: Durability) -> Self {
         self.durability = durability;
         self

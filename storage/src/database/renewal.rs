@@ -162,7 +162,7 @@ fn store_votes(database: &Database) -> Result<(), StorageError> {
             log.put_vote(&vote, done)?;
         }
     }
-    database.close();
+    database.close()?;
     failed.get().map_or(Ok(()), |error| Err(error.clone()))
 }
 

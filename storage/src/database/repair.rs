@@ -177,9 +177,9 @@ fn build(directory: &Path, options: DatabaseOptions, seams: &Seams) -> Result<()
     inspection.identity().store(vfs, &new)?;
     let database = Database::open(&new, options, seams.clone())?;
     let saved = save_log(&inspection, manifest.as_ref(), &database, &mut faults);
-    let saved = saved.and_then(|()| Ok(database.shared.commits.sync_queued()?));
-    database.close();
+    let closed = database.close();
     saved?;
+    closed?;
 
     let written = lost.join(MOVING_OUT);
     if vfs.exists(&written)? {

@@ -65,7 +65,7 @@ fn a_log_survives_closing_and_opening() {
     log.put_vote(b"vote", must()).unwrap();
     let expected = entries(&log);
     assert_eq!(expected.len(), 40);
-    database.close();
+    database.close().unwrap();
     drop((log, database));
     let database = stage.open().unwrap();
     let log = database.log_of(0);
@@ -116,9 +116,9 @@ fn a_closed_database_refuses_and_stays_readable() {
     let log = database.log_of(0);
     let outcomes = Outcomes::default();
     outcomes.append(&log, 0, "queued");
-    database.close();
+    database.close().unwrap();
     assert_eq!(outcomes.counts(), (1, 0), "what was queued is written");
-    database.close();
+    database.close().unwrap();
     let refused = log.append(vec![entry(1, "late")], outcomes.callback());
     assert!(matches!(refused, Err(StorageError::Closed)));
     assert_eq!(outcomes.counts(), (1, 1));

@@ -271,4 +271,12 @@ impl Wal {
         self.poison.set(&error);
         (StorageError::Poisoned(error), queue.take_callbacks())
     }
+
+    /// After a close: fails unless all records are durable behind a seal.
+    pub(crate) fn check_sealed(&self) -> Result<(), StorageError> {
+        match &self.lock().status {
+            Status::Closed => Ok(()),
+            status => status.check(),
+        }
+    }
 }

@@ -60,7 +60,7 @@ fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
     // Compaction replaces the tables of the original.
     put(&keyspace, "after");
     put(&keyspace, "after");
-    database.close();
+    database.close().unwrap();
     for (directory, value) in [(copy, "before"), (original, "after")] {
         let (_database, keyspace) = open(&directory);
         let view = keyspace.view();
@@ -102,7 +102,7 @@ fn a_later_backup_on_another_disk_copies_only_what_is_new() {
     };
     assert!(shared("tuesday") > 0);
     assert_eq!(shared("tuesday"), shared("monday"));
-    database.close();
+    database.close().unwrap();
     drop((keyspace, database));
     // Each backup is independent of the others.
     std::fs::remove_dir_all(backup("monday")).unwrap();

@@ -35,7 +35,7 @@ fn an_empty_database_takes_little_until_it_is_written_to() {
         assert!(started <= THREADS_MAX, "{started} threads");
         let bytes = disk_bytes(directory.path());
         assert!(bytes <= DISK_BYTES_MAX, "{bytes} bytes on the disk");
-        database.close();
+        database.close().unwrap();
     }
     let database = Database::builder(&directory).open().unwrap();
     let keyspace = database.keyspace("first").unwrap();

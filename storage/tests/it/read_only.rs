@@ -71,7 +71,7 @@ fn data_can_be_read_by_those_who_cannot_write() {
     allow(&directory, 0o555);
 
     assert!(read_in_child(&program, &directory).contains("it is open"));
-    database.close();
+    database.close().unwrap();
     drop((keyspace, database));
     let seen = read_in_child(&program, &directory);
     assert!(seen.contains("[b\"1\", b\"2\"] and 1 table"), "{seen}");

@@ -48,7 +48,7 @@ fn an_open_database_works_without_further_threads() {
             }
             keyspace.compact().unwrap();
         }
-        database.close();
+        database.close().unwrap();
 
         allow_threads(false);
         let refused = builder().open().unwrap_err();

@@ -73,7 +73,7 @@ impl Restore {
             let outcome = repository.restore(plan, into, &|_| {}).await;
             let state = StateReader::open(database, GROUP).expect("the disk does not fail");
             let found = outcome.map(|outcome| (outcome.restored, read(&state.view())));
-            database.close();
+            database.close().expect("the disk does not fail");
             restored::mark(&files, Path::new(DIRECTORY)).expect("the disk does not fail");
             found.map(|(restored, found)| (restored, found, files))
         })
@@ -119,7 +119,7 @@ pub(in crate::sim) fn recover(
         let survivor = kelp_raft::survivor(&database, GROUP);
         let recovered =
             survivor.and_then(|survivor| kelp_raft::recover(&database, GROUP, &survivor));
-        database.close();
+        database.close().expect("the disk does not fail");
         recovered
     });
     recovered?;

@@ -219,7 +219,7 @@ fn same(held: &StateView, database: &Database) -> Result<(), Box<dyn Error>> {
     let state = StateReader::open(database, GROUP)?;
     let mut expected = records(held)?;
     let mut found = records(&state.view())?;
-    database.close();
+    database.close()?;
     let is_audit = |held: &Held| matches!(held, Held::Row((key, _)) if key.starts_with(AUDIT));
     let newest = found.iter().rposition(is_audit);
     found.remove(newest.ok_or("the copy has no audit record")?);

@@ -169,7 +169,7 @@ fn never_started(world: &mut World) -> Result<(), Failure> {
     let (options, seams) = (DatabaseOptions::default(), offline_seams(world, node));
     let made = Renewal::recreate(Path::new(DIRECTORY), options, seams, id, Boot::default());
     let made = made.map_err(|error| Failure::Demand(format!("no empty database: {error}")))?;
-    made.close();
+    made.close().expect("the disk does not fail");
     drop(made);
     world.cluster.start_all();
     demand_detection(world, node, NOTICED_MAX)?;

@@ -68,7 +68,7 @@ fn recover_copy(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
         let state = StateReader::open(&database, FIRST_SHARD)?
             .view()
             .shard_state()?;
-        database.close();
+        database.close()?;
         Ok(state.map(|state| state.served().slots()))
     });
     demand(

@@ -63,13 +63,13 @@ impl Node {
             }
             let database = self.database;
             let closed = kelp_seams::blocking(self.executor.as_ref(), move || database.close());
-            closed.await.is_ok()
+            closed.await
         };
-        if timeout(FINISH_TIME_MAX, finish).await == Ok(true) {
-            tracing::info!("node stopped");
-        } else {
-            // The next start recovers from disk, as after a kill.
-            tracing::warn!("node stopped without closing its database");
+        // Unless the database is closed, the next start recovers from disk, as after a kill.
+        match timeout(FINISH_TIME_MAX, finish).await {
+            Ok(Ok(Ok(()))) => tracing::info!("node stopped"),
+            Ok(Ok(Err(error))) => tracing::warn!(%error, "node stopped without sealing its log"),
+            Ok(Err(_)) | Err(_) => tracing::warn!("node stopped without closing its database"),
         }
     }
 }

@@ -255,7 +255,7 @@ impl TestNode {
         let database = self.open_database();
         let survivor = kelp_raft::survivor(&database, GROUP).expect("it was a member");
         kelp_raft::recover(&database, GROUP, &survivor).expect("it is made the only one");
-        database.close();
+        database.close().expect("the disk does not fail");
         survivor
     }
 
@@ -277,7 +277,7 @@ impl TestNode {
             },
         };
         let restored = kelp_raft::restore(&database, backup, &new);
-        database.close();
+        database.close().expect("the disk does not fail");
         restored.map(drop)
     }
 

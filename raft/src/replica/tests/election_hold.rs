@@ -132,7 +132,7 @@ fn recover(disk: MemFs) {
     let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams).unwrap();
     let survivor = crate::survivor(&database, GROUP).unwrap();
     crate::recover(&database, GROUP, &survivor).unwrap();
-    database.close();
+    database.close().unwrap();
 }
 
 #[tokio::test(start_paused = true)]

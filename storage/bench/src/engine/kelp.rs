@@ -89,6 +89,7 @@ fn open_with(
     let database = Database::open(directory, options, Seams::system()?)?;
     let is_ordered = kind != KeyspaceOptions::hash();
     let keyspace = database.keyspace_with("bench", kind)?;
+    let keyspace = keyspace.with_durability(Durability::Os);
     Ok(Box::new(Kelp {
         database,
         keyspace,

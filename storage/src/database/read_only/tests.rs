@@ -101,7 +101,7 @@ fn a_database_that_was_opened_closed_can_follow_its_next_writer() {
     let seams = Stage::new(Arc::new(disk)).seams;
     let open = || ReadOnlyDatabase::open(directory(), &DatabaseOptions::default(), &seams);
     assert!(matches!(open(), Err(OpenError::Locked { .. })));
-    writer.database.close();
+    writer.database.close().unwrap();
     let mut reader = open().unwrap();
     writer.restart();
     writer.run(5);

@@ -54,7 +54,7 @@ fn must_be_quarantined(running: &Fixture, kind: DamageKind, path: &Path) {
     }
     running.run();
     assert_eq!(outcomes.counts(), (0, 2));
-    running.database.close();
+    running.database.close().unwrap();
     running.faults.clear();
     let damage = quarantine_of(&running.stage).damage;
     assert_eq!(damage.kind, kind);
@@ -68,7 +68,7 @@ fn must_be_healthy(running: &Fixture) {
     put(running, "b").unwrap();
     running.database.log_of(0).append_one(6, "more");
     running.run();
-    running.database.close();
+    running.database.close().unwrap();
     running.faults.clear();
     running.stage.open().unwrap();
 }

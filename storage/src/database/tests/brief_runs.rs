@@ -44,7 +44,7 @@ fn a_close_leaves_nothing_to_replay_and_a_crash_in_it_loses_nothing() {
             fixture.insert(number.to_be_bytes(), [7; 1_000]).unwrap();
         }
         fixture.database.sync().unwrap();
-        let close = || fixture.database.close();
+        let close = || fixture.database.close().unwrap();
         let ((), images) = Crashes::power_cuts_and_kill(3).during(&disk, 1, close);
         assert!(log_files(&disk).iter().sum::<u64>() < 1_000, "{kind}");
         assert!(images.len() >= 20, "{}", images.len());
@@ -89,12 +89,12 @@ fn a_confirmed_clock_ends_the_lead_of_one_that_was_a_year_ahead() {
     let database = stage.open().unwrap();
     let (keyspace, hour) = (database.keyspace("test").unwrap(), Duration::from_hours(1));
     keyspace.insert_with_ttl("key", "value", hour).unwrap();
-    database.close();
+    database.close().unwrap();
     stage.clock.set_wall(today);
     let database = stage.open().unwrap();
     assert!(database.now() > today);
     database.confirm_clock();
     assert_eq!(database.now(), today);
-    database.close();
+    database.close().unwrap();
     assert_eq!(stage.open().unwrap().now(), today);
 }

@@ -71,7 +71,7 @@ fn each_operation_fails_with(errno: i32, kinds: Kinds) {
             break;
         }
     }
-    subject.database.close();
+    subject.database.close().unwrap();
     drop(subject);
     let found = Subject::open(&stage, &options, kinds).state();
     found.check(&expected, "after the next open");

@@ -26,7 +26,7 @@ fn submit_while_closing(submit: impl Fn(&Log, u64, Durable) + Send + Sync + 'sta
         *count += 1;
         submit(&racing, *count, inside.callback());
     }));
-    database.close();
+    database.close().unwrap();
     stop_watching(&disk);
     let (durable, failed) = outcomes.counts();
     assert_eq!(
@@ -74,8 +74,37 @@ fn a_failed_seal_is_reported_to_the_submission() {
         faults.fail_once(FaultOperation::Sync, "*", EIO);
         inside.append(&racing, 1, "racing");
     }));
-    site.database.close();
+    assert!(site.database.close().is_err());
     assert_eq!(outcomes.counts(), (1, 1));
+}
+
+#[test]
+fn close_reports_writes_that_it_could_not_make_durable() {
+    let failures = [
+        (Durability::Os, FaultOperation::Sync, EIO),
+        (Durability::Buffered, FaultOperation::Sync, EIO),
+        (Durability::Buffered, FaultOperation::Write, EIO),
+        (Durability::Buffered, FaultOperation::Write, ENOSPC),
+    ];
+    for (durability, operation, error) in failures {
+        let (faults, stage, database) = Stage::faulty();
+        let keyspace = database.keyspace("test").unwrap();
+        keyspace.insert("synced", "").unwrap();
+        database.sync().unwrap();
+        let keyspace = keyspace.with_durability(durability);
+        keyspace.insert("unsynced", "").unwrap();
+        faults.fail_always(operation, "*", error);
+        for _ in 0..2 {
+            let closed = database.close();
+            assert!(
+                matches!(closed, Err(StorageError::Poisoned(_))),
+                "{closed:?}"
+            );
+        }
+        faults.clear();
+        let keyspace = stage.open().unwrap().keyspace("test").unwrap();
+        assert!(keyspace.contains_key("synced").unwrap());
+    }
 }
 
 /// A callback that records its number and outcome.
@@ -104,7 +133,7 @@ fn callbacks_end_in_the_order_of_submission() {
         stage.run();
     }
     log.put_vote(b"vote", noting(&order, 6)).unwrap();
-    database.close();
+    assert!(database.close().is_err());
     let expected = [(3, false), (4, false), (5, false), (6, false)];
     assert_eq!(*lock(&order), expected);
 }
@@ -140,7 +169,7 @@ fn a_closed_database_leaves_the_directory_to_the_next_one() {
     write(&keyspace, "first");
     let description = keyspace.pin().description();
     let mut staging = closed.stage(&keyspace, &description).unwrap();
-    closed.close();
+    closed.close().unwrap();
 
     let next = stage.open().unwrap();
     write(&next.unlogged_keyspace("state").unwrap(), "second");

@@ -46,7 +46,7 @@ fn a_checkpoint_is_a_point_in_time_copy() {
         put(&fresh, key);
         stage.run();
     }
-    database.close();
+    database.close().unwrap();
     let copy = Database::open(target, DatabaseOptions::for_tests(), stage.seams.clone()).unwrap();
     assert_eq!(count(&copy.keyspace("flushed").unwrap().view()), 100);
     assert_eq!(count(&copy.keyspace("fresh").unwrap().view()), 1);
@@ -188,7 +188,7 @@ fn a_repair_saves_intact_data_and_reports_losses() {
     stage.flush(&tables);
     put(&fresh, 1);
     put(&fresh, 2);
-    database.close();
+    database.close().unwrap();
     drop((tables, fresh, database));
     let options = DatabaseOptions::for_tests();
     let lost = repair(&disk.kill_clone(), directory()).unwrap();
@@ -228,7 +228,7 @@ fn a_database_without_tables_is_not_taken_for_a_new_one_when_current_is_lost() {
     let (stage, database) = Stage::opened_on(&disk);
     let keyspace = database.keyspace("test").unwrap();
     put(&keyspace, 1);
-    database.close();
+    database.close().unwrap();
     drop((keyspace, database));
     disk.remove(&directory().join("CURRENT")).unwrap();
     let refused = stage.open().unwrap_err().to_string();
@@ -251,7 +251,7 @@ fn without_current_a_repair_takes_the_newest_manifest() {
     for damage in ["lost", "damaged"] {
         let fixture = with_a_table();
         put(&fixture, 2);
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let disk = fixture.disk.clone();
         drop(fixture);
         let current = directory().join("CURRENT");
@@ -277,7 +277,7 @@ fn a_replica_is_not_repaired() {
     let log = database.log_of(1);
     log.append_one(0, "entry");
     stage.idle();
-    database.close();
+    database.close().unwrap();
     drop((log, database));
     let refused = repair(&disk, directory());
     assert!(matches!(refused, Err(RepairError::Replica(_))));

@@ -48,7 +48,7 @@ fn newest_wal(disk: &MemFs) -> PathBuf {
 /// A database with three files of log, cleanly closed.
 pub(super) fn closed() -> (MemFs, Snapshot) {
     let (disk, expected, site) = opened();
-    site.database.close();
+    site.database.close().unwrap();
     (disk, expected)
 }
 
@@ -281,7 +281,7 @@ fn an_older_log_beside_a_newer_hard_state_is_corrupt() {
     let log = database.log_of(3);
     log.put_vote(b"for another", must()).unwrap();
     stage.run();
-    database.close();
+    database.close().unwrap();
     let path = directory().join(HARD_STATE);
     let newer = disk.read_whole(&path);
     older.corrupt(&path, |bytes| *bytes = newer).unwrap();
@@ -374,7 +374,7 @@ fn files_of_another_database_are_refused() {
     let (disk, _) = closed();
     let other = MemFs::new();
     let site = Site::seeded(other.clone(), DatabaseOptions::for_tests(), 99);
-    site.database.close();
+    site.database.close().unwrap();
     let identity = directory().join(IDENTITY);
     let take_foreign = |mixed: &MemFs, name: &str| {
         let path = directory().join(name);

@@ -143,7 +143,7 @@ impl Workload {
 
     fn reopen(&mut self) {
         if let Some(database) = self.database.take() {
-            database.close();
+            database.close().unwrap();
             self.driver.acknowledge(Durability::Always);
         }
     }

@@ -89,7 +89,7 @@ fn check(image: &Image, kinds: Kinds) {
         found.check(image.allowed.last().unwrap(), &context);
     }
     stage.idle();
-    subject.database.close();
+    subject.database.close().unwrap();
     drop(subject);
     let again = Subject::open(&stage, &options(), kinds).state();
     assert!(
@@ -128,7 +128,7 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
         stage.idle();
         if step % 12 == 11 {
             counts.add(&subject.database);
-            subject.database.close();
+            subject.database.close().unwrap();
             subject = Subject::open(&stage, &options(), kinds);
         }
         subject

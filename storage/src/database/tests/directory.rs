@@ -6,7 +6,7 @@ use super::*;
 fn a_second_open_of_one_directory_is_refused() {
     let (stage, database) = Stage::opened();
     assert!(matches!(stage.open(), Err(OpenError::Locked { .. })));
-    database.close();
+    database.close().unwrap();
     stage.open().unwrap();
 }
 
@@ -176,7 +176,7 @@ fn files_that_hold_nothing_are_removed_at_open() {
     for _ in 0..5 {
         let (stage, database) = Stage::opened_on(&disk);
         stage.run();
-        database.close();
+        database.close().unwrap();
     }
     let database = Stage::on(&disk).open().unwrap();
     let names = disk.list(directory()).unwrap();

@@ -48,7 +48,7 @@ fn run(faults: &FaultFs) -> Run {
         }
     }
     run.poisoned = database.metrics().poisoned;
-    database.close();
+    database.close().unwrap();
     run
 }
 

@@ -46,7 +46,7 @@ fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
         }
         stage.idle();
     }
-    subject.database.close();
+    subject.database.close().unwrap();
     promised
 }
 

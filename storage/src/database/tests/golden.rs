@@ -54,7 +54,7 @@ fn write() -> (MemFs, Snapshot) {
         .unwrap();
     stage.run();
     let expected = Snapshot::of(&log);
-    database.close();
+    database.close().unwrap();
     (disk, expected)
 }
 
@@ -131,7 +131,7 @@ fn write_keyspaces() -> MemFs {
         stage.run();
         events.put_one(number, vec![b'e'; bytes]);
     }
-    database.close();
+    database.close().unwrap();
     disk
 }
 
@@ -191,7 +191,7 @@ fn a_batch_in_pieces_is_written_as_ever_and_read() {
     keyspace.write(batch).unwrap();
     // Without these, the close cannot flush the batch.
     lock(&database.shared.closing).take();
-    database.close();
+    database.close().unwrap();
     let mut check = crc32fast::Hasher::new();
     for path in wal_paths(&disk) {
         check.update(&disk.read_whole(&path));

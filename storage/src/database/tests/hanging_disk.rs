@@ -71,7 +71,7 @@ impl HangingDisk {
             put(&fixture, "warm", Durability::Os).unwrap();
             fixture.settle();
         }
-        fixture.database.close();
+        fixture.database.close().unwrap();
 
         let ((sender, reached), (release, released)) = (channel(), channel());
         let hangs = Hangs {

@@ -194,7 +194,7 @@ fn a_keyspace_opened_as_another_kind_is_refused_with_both_names() {
     let all = [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash];
     for kind in all {
         let fixture = Modelled::new(kind);
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let database = fixture.stage.open().unwrap();
         assert_eq!(database.keyspace_options("data"), Some(kind.into()));
         for other in all.into_iter().filter(|other| *other != kind) {
@@ -337,7 +337,7 @@ fn a_read_only_open_reads_stores_and_the_log() {
         fixture.flush();
         fixture.change(100..200, |_| None);
         fixture.put(250..350, 1);
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let reader = ReadOnlyDatabase::open(directory(), &options(), &fixture.stage.seams).unwrap();
         assert!(rows_of(&reader.view("data").unwrap(), kind) == fixture.expected);
     }
@@ -379,7 +379,7 @@ fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
         first.put(0..300, 0);
         first.flush();
         let old = first.keyspace.view();
-        first.database.close();
+        first.database.close().unwrap();
         let mut second = open();
         for round in 1..4 {
             second.put(0..300, round);

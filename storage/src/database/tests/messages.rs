@@ -40,7 +40,7 @@ fn refuse_all(faults: &FaultFs, name: &str) {
 #[test]
 fn a_start_calls_no_file_corrupt_that_is_missing_or_out_of_reach() {
     let Fixture { disk, database, .. } = filled();
-    database.close();
+    database.close().unwrap();
     // An error on LOCK names the directory instead.
     let mut names = disk.list(directory()).unwrap();
     names.retain(|name| name != "LOCK");

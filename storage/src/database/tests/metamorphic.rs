@@ -85,7 +85,7 @@ fn run(setting: &Setting, steps: &[Step]) {
                 subject.run(&stage, operation);
             }
             Step::Reopen => {
-                subject.database.close();
+                subject.database.close().unwrap();
                 options.sstable_format = match options.sstable_format {
                     SstableFormat::V1 => SstableFormat::V2,
                     SstableFormat::V2 => SstableFormat::V1,

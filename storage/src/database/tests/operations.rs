@@ -189,7 +189,7 @@ impl Subject {
         let copy = copy.expect("a checkpoint opens");
         let found = copy.state();
         stage.idle();
-        copy.database.close();
+        copy.database.close().unwrap();
         found
     }
 

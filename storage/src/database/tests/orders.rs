@@ -143,7 +143,7 @@ fn acknowledged_writes_survive() {
     for writer in writers {
         writer.join().unwrap();
     }
-    database.close();
+    database.close().unwrap();
     for image in images {
         let found = Stage::new(Arc::new(image)).open().unwrap();
         let found: BTreeSet<_> = ["one", "two"]
@@ -181,7 +181,7 @@ fn views_are_atomic() {
         thread::yield_now();
     }
     writer.join().unwrap();
-    database.close();
+    database.close().unwrap();
 }
 
 /// Three threads race to increment one counter.
@@ -209,7 +209,7 @@ fn no_increment_is_lost() {
         thread.join().unwrap();
     }
     assert_eq!(&keyspace.view().get(b"count").unwrap().unwrap()[..], [6]);
-    database.close();
+    database.close().unwrap();
 }
 
 /// A checkpoint races with an ingest, a keyspace creation and writes.
@@ -233,7 +233,7 @@ fn checkpoints_can_be_opened() {
     });
     database.checkpoint(target).unwrap();
     changes.join().unwrap();
-    database.close();
+    database.close().unwrap();
     let stage = Stage::new(Arc::new(disk));
     let copy = Database::open(target, DatabaseOptions::for_tests(), stage.seams.clone()).unwrap();
     let mut found = keys(&copy, "test");
@@ -255,7 +255,7 @@ fn close_wakes_all_waiters() {
     });
     let copied = database.clone();
     let checkpoint = thread::spawn(move || drop(copied.checkpoint(Path::new("/checkpoint"))));
-    database.close();
+    database.close().unwrap();
     writer.join().unwrap();
     checkpoint.join().unwrap();
 }
@@ -321,7 +321,7 @@ fn read_beside_flushes() {
     }
     reader.join().unwrap();
     check(&keyspace);
-    database.close();
+    database.close().unwrap();
 }
 
 #[test]
@@ -351,7 +351,7 @@ fn unsynced_writes_beside_syncs() {
         writer.join().unwrap();
     }
     let killed = (disk.kill_clone(), [12; 2]);
-    database.close();
+    database.close().unwrap();
     for (image, counts) in cut.into_iter().chain([killed]) {
         let recovered = Stage::new(Arc::new(image)).open().unwrap();
         for (name, count_min) in names.into_iter().zip(counts) {
@@ -392,7 +392,7 @@ fn index_is_built_beside_lookups() {
     for reader in readers {
         reader.join().unwrap();
     }
-    database.close();
+    database.close().unwrap();
 }
 
 #[test]

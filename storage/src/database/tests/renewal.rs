@@ -36,7 +36,7 @@ fn quarantined() -> (Stage, FaultFs, DatabaseId) {
     stage.flush(&keyspace);
     diverge(&stage, &database);
     let id = database.id();
-    database.close();
+    database.close().unwrap();
     (stage, faults, id)
 }
 
@@ -67,7 +67,7 @@ fn must_be_new(stage: &Stage, id: DatabaseId) {
     log.put_vote(b"third", must()).unwrap();
     log.append_one(0, "other");
     stage.run();
-    database.close();
+    database.close().unwrap();
     drop((log, keyspace, database));
     let log = stage.open().unwrap().log_of(0);
     assert_eq!(log.vote().unwrap(), "third");
@@ -118,7 +118,7 @@ fn a_vote_that_only_the_log_had_is_kept_once_a_start_has_shown_it() {
         let database = stage.open().unwrap();
         let log = database.log_of(0);
         log.put_vote(vote, must()).unwrap();
-        database.close();
+        database.close().unwrap();
     };
     let hard_state = directory().join("HARDSTATE");
     vote(b"older");
@@ -132,7 +132,7 @@ fn a_vote_that_only_the_log_had_is_kept_once_a_start_has_shown_it() {
     assert_eq!(shown.unwrap(), "newer");
     database.quarantine(&damage(DamageKind::Corrupt));
     stage.run();
-    database.close();
+    database.close().unwrap();
     drop(database);
     renew(&stage).unwrap();
     let log = stage.open().unwrap().log_of(0);
@@ -155,7 +155,7 @@ fn tables_of_a_renewed_directory_have_births_of_their_own() {
     let database = stage.open().unwrap();
     let old = births(&database);
     diverge(&stage, &database);
-    database.close();
+    database.close().unwrap();
     drop(database);
     renew(&stage).unwrap();
     let database = stage.open().unwrap();
@@ -188,7 +188,7 @@ fn a_directory_that_went_back_counts_its_starts_on_from_what_others_know() {
         .unwrap();
     assert!(database.damage().is_some(), "nothing is taken any more");
     stage.run();
-    database.close();
+    database.close().unwrap();
     assert!(matches!(stage.open(), Err(OpenError::Quarantined { .. })));
     renew(&stage).unwrap();
     assert_eq!(stage.open().unwrap().boot(), Boot::new(10));

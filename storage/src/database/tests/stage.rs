@@ -77,8 +77,11 @@ impl Stage {
         self.open_with(DatabaseOptions::for_tests())
     }
 
+    /// Writes without options are not synced, so that a test decides when the syncs happen.
     pub(crate) fn open_with(&self, options: DatabaseOptions) -> Result<Database, OpenError> {
-        Database::open(directory(), options, self.seams.clone())
+        let mut database = Database::open(directory(), options, self.seams.clone())?;
+        database.durability = Durability::Os;
+        Ok(database)
     }
 
     /// Runs the jobs until all of them wait.
@@ -211,7 +214,7 @@ impl Fixture {
 
     /// Closes the database and opens it again on the same stage.
     pub(crate) fn reopened(&self) -> Self {
-        self.database.close();
+        self.database.close().unwrap();
         let site = Site {
             disk: self.disk.clone(),
             faults: self.faults.clone(),

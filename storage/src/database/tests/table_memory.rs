@@ -33,7 +33,7 @@ fn filters_and_indexes_stay_within_their_limit_also_after_a_restart() {
                 assert_eq!(found.is_some(), number < start + 18_000);
             }
             peak = peak.max(database.metrics().table_memory_bytes);
-            database.close();
+            database.close().unwrap();
         }
         peak
     };

@@ -88,7 +88,7 @@ impl Writing {
             shared.wal.stop_jobs();
             drop(lock(&shared.lock).take());
         } else {
-            self.database.close();
+            self.database.close().unwrap();
         }
         let stage = Stage::on(&self.disk);
         let database = stage.open_with(self.options.clone()).unwrap();

@@ -128,7 +128,7 @@ fn run(seed: u64) -> usize {
     for _ in 0..60 {
         workload.step();
     }
-    workload.database.close();
+    workload.database.close().unwrap();
     let found = content(&workload.stage.open().unwrap());
     assert!(found == workload.driver.last(), "a close keeps all batches");
     workload.driver.taken_count()

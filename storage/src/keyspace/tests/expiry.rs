@@ -69,7 +69,7 @@ fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
     let sources = sessions.sources();
     let stored = sources.version().get(b"short", SequenceNumber::MAX);
     assert_eq!(stored.unwrap(), None, "the expired value is gone");
-    database.close();
+    database.close().unwrap();
     // The next process's clock is behind, but expired values stay expired.
     let stage = Stage::new(Arc::new(disk));
     stage.clock.set_wall(WallMillis::new(5));
@@ -167,7 +167,7 @@ fn what_had_expired_stays_so_for_the_next_process() {
     write_until(&sessions, "key", later(start, 10));
     stage.clock.advance(Duration::from_secs(10));
     assert_eq!(keys(&sessions.view()), [""; 0]);
-    database.close();
+    database.close().unwrap();
     drop((sessions, database));
     let (_, _database, sessions) = start_at(&disk, start);
     assert_eq!(keys(&sessions.view()), [""; 0], "it was in the log alone");
@@ -180,7 +180,7 @@ fn a_clock_that_was_far_ahead_once_expires_nothing_for_good() {
     let (stage, database, sessions) = start_at(&disk, start);
     write_until(&sessions, "key", later(database.now(), 3_600));
     stage.flush(&sessions);
-    database.close();
+    database.close().unwrap();
     drop((sessions, database));
 
     let (stage, database, sessions) = start_at(&disk, later(start, 400 * 86_400));
@@ -189,7 +189,7 @@ fn a_clock_that_was_far_ahead_once_expires_nothing_for_good() {
     stage.clock.set_wall(later(start, 60));
     assert_eq!(keys(&sessions.view()), ["a", "key", "z"]);
     stage.clock.set_wall(later(start, 400 * 86_400));
-    database.close();
+    database.close().unwrap();
     drop((sessions, database));
 
     let (stage, _database, sessions) = start_at(&disk, later(start, 120));

@@ -30,7 +30,7 @@ fn what_was_written_is_there_after_an_open_without_any_flush() {
     let mut batch = one("b", "2");
     batch.delete("a");
     let written = users.write(batch).unwrap();
-    site.database.close();
+    site.database.close().unwrap();
     let site = Site::on(site.disk);
     let users = site.keyspace("users");
     assert_eq!(users.view().sequence(), written.last);
@@ -116,7 +116,7 @@ fn a_keyspace_is_logged_or_not_for_ever() {
         Err(StorageError::WrongKind { is_logged: false })
     ));
     assert_eq!(value(&logged, "key"), None);
-    site.database.close();
+    site.database.close().unwrap();
     let site = Site::on(site.disk);
     let refused = site.database.unlogged_keyspace("logged").unwrap_err();
     assert_eq!(
@@ -152,7 +152,7 @@ fn the_log_keeps_what_is_in_no_table_and_no_more() {
         site.run();
     }
     assert!(log_files(&site) <= 2, "{} files are left", log_files(&site));
-    site.database.close();
+    site.database.close().unwrap();
     let site = Site::on(site.disk);
     assert_eq!(value(&site.keyspace("idle"), "key"), Some("value".into()));
     assert_eq!(
@@ -241,7 +241,7 @@ fn the_loss_of_a_log_file_that_a_keyspace_needs_is_corruption() {
         busy.put_one(format!("key {number:02}"), "v".repeat(300));
     }
     site.stage.flush(&busy);
-    site.database.close();
+    site.database.close().unwrap();
     let oldest = site.disk.wal_names().into_iter().min().unwrap();
     site.disk.remove(&directory().join(oldest)).unwrap();
     let refused = site.stage.open().unwrap_err().to_string();
@@ -351,7 +351,7 @@ fn a_closed_database_takes_no_writes() {
     let site = Site::new();
     let users = site.keyspace("users");
     users.write(one("key", "")).unwrap();
-    site.database.close();
+    site.database.close().unwrap();
     assert!(matches!(
         users.write(one("late", "")),
         Err(StorageError::Closed)

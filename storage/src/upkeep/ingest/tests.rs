@@ -52,7 +52,7 @@ fn a_load_is_newer_than_what_was_written_before_and_older_than_what_comes_after(
         assert_eq!(view.scan_all(Direction::Forward).count(), 1_001);
     };
     check(&database);
-    database.close();
+    database.close().unwrap();
     let database = open(&disk);
     check(&database);
     let mut second = database
@@ -89,7 +89,7 @@ fn a_load_that_is_given_up_leaves_nothing() {
         ingest.add(&key.to_be_bytes(), &key.to_le_bytes()).unwrap();
     }
     drop(ingest);
-    database.close();
+    database.close().unwrap();
     drop(database);
     let database = open(&disk);
     assert_eq!(database.metrics().level_tables, [0; 7]);
@@ -143,7 +143,7 @@ fn ten_thousand_tables_are_read_and_opened_again() {
         assert_eq!(value(&keyspace, 7_777).unwrap(), "value");
         let all = keyspace.view().scan_all(Direction::Reverse);
         assert_eq!(all.count(), 10_000);
-        database.close();
+        database.close().unwrap();
     }
 }
 
@@ -199,7 +199,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     flush(2);
     let copy = Path::new("/copy");
     source.checkpoint(copy).unwrap();
-    source.close();
+    source.close().unwrap();
     drop((from, source));
 
     let seams = Stage::threaded(Arc::new(disk.clone())).seams;

@@ -63,7 +63,7 @@ fn must_find_flip(part: &str, index: usize, position: usize) {
     assert_eq!(damage.path, path);
     assert_eq!(damage.kind, DamageKind::Corrupt);
     fixture.run();
-    fixture.database.close();
+    fixture.database.close().unwrap();
     let again = fixture.stage.open();
     assert!(matches!(again, Err(OpenError::Quarantined { .. })));
 }
@@ -137,7 +137,7 @@ fn a_damaged_slot_of_the_hard_state_is_written_again() {
         let path = directory().join("HARDSTATE");
         fixture.disk.flip(&path, slot + 70);
         must_be_intact(&fixture);
-        fixture.database.close();
+        fixture.database.close().unwrap();
         fixture.stage.open().unwrap();
     }
 }

@@ -1,7 +1,10 @@
 //! The builder, the lifetime of handles, and their durability.
 
 use kelp_storage::testing::EveryCrash;
-use kelp_storage::{Database, DatabaseOptions, Durability, Error, Keyspace, OpenError, Result};
+use kelp_storage::{
+    Database, DatabaseOptions, Durability, Error, Keyspace, OpenError, Result, WriteBatch,
+    WriteOptions,
+};
 
 use super::Machine;
 use crate::process::ran_isolated;
@@ -35,7 +38,7 @@ fn close_does_not_wait_for_keyspace_handles() -> Result<()> {
     let machine = Machine::new();
     let database = machine.builder().open()?;
     let keyspace = database.keyspace("a")?;
-    database.close();
+    database.close()?;
     assert!(matches!(keyspace.insert("a", ""), Err(Error::Closed)));
     machine.builder().open()?;
     Ok(())
@@ -67,10 +70,14 @@ type Write = fn(&Database, &Keyspace) -> Result<()>;
 fn survives(durability: Durability, write: Write) -> Result<bool> {
     let machine = Machine::new();
     let database = machine.builder().durability(durability).open()?;
+    survives_in(&machine, &database, write)
+}
+
+fn survives_in(machine: &Machine, database: &Database, write: Write) -> Result<bool> {
     let keyspace = database.keyspace("a")?;
     keyspace.insert("the log has a file", "")?;
     database.sync()?;
-    write(&database, &keyspace)?;
+    write(database, &keyspace)?;
     // The first outcome loses all that was not synced.
     let disk = machine.disk.crash_before(u64::MAX, &mut EveryCrash::new());
     let database = Machine::on(disk).builder().open()?;
@@ -99,11 +106,47 @@ fn each_write_without_options_has_the_durability_of_the_builder() -> Result<()> 
 }
 
 #[test]
+fn by_default_each_kind_of_write_survives_a_power_failure() -> Result<()> {
+    let writes: [Write; 6] = [
+        |_, keyspace| keyspace.insert("key", ""),
+        |_, keyspace| keyspace.update_fetch("key", |_| Some("")).map(drop),
+        |_, keyspace| {
+            let mut batch = WriteBatch::new();
+            batch.insert("key", "");
+            keyspace
+                .write_with(batch, WriteOptions::default())
+                .map(drop)
+        },
+        |database, keyspace| {
+            let mut batch = database.batch();
+            batch.insert(keyspace, "key", "");
+            batch.commit()
+        },
+        |database, keyspace| {
+            database.transaction(&[keyspace], |attempt| attempt.insert(keyspace, "key", ""))
+        },
+        |database, keyspace| {
+            let mut transaction = database.write_transaction(&[keyspace])?;
+            transaction.insert(keyspace, "key", "")?;
+            transaction.commit()
+        },
+    ];
+    for write in writes {
+        let machine = Machine::new();
+        assert!(survives_in(&machine, &machine.builder().open()?, write)?);
+        let (machine, options) = (Machine::new(), DatabaseOptions::for_tests());
+        let database = Database::open("/data".as_ref(), options, machine.seams())?;
+        assert!(survives_in(&machine, &database, write)?);
+    }
+    Ok(())
+}
+
+#[test]
 fn sync_makes_buffered_writes_durable() -> Result<()> {
     let writes: [Write; 3] = [
         |database, keyspace| keyspace.insert("key", "").and_then(|()| database.sync()),
         |_, keyspace| keyspace.insert("key", "").and_then(|()| keyspace.sync()),
-        |database, keyspace| keyspace.insert("key", "").map(|()| database.close()),
+        |database, keyspace| keyspace.insert("key", "").and_then(|()| database.close()),
     ];
     for write in writes {
         assert!(survives(Durability::Buffered, write)?);

@@ -83,7 +83,7 @@ pub(super) fn position(directory: &Path) -> Result<Position, Failure> {
     let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
     let position = committed_position(&database, GROUP, KNOWN_FEATURES);
-    database.close();
+    drop(database);
     position.map_err(|error| Failure::caused(Exit::Refused, &error))
 }
 
@@ -139,9 +139,10 @@ pub(super) fn recreate(directory: &Path, identity: Identity) -> Result<(), Failu
     );
     let database = made.map_err(|error| Failure::caused(Exit::Refused, &error))?;
     let voted = vote_for_leader(&database, GROUP, identity.term, identity.leader);
-    database.close();
+    let closed = database.close();
     drop(database);
     voted.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    closed.map_err(|error| Failure::caused(Exit::Refused, &error))?;
     move_into_place(&RealFs, &unfinished, directory)
         .map_err(|error| Failure::directory(directory, &error))
 }

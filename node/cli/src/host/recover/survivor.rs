@@ -35,8 +35,10 @@ pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> 
         }
     })?;
     let done = recover(&database, &vfs, now, is_wanted);
-    database.close();
-    done
+    let closed = database.close();
+    let done = done?;
+    closed.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    Ok(done)
 }
 
 fn is_read_only(kind: io::ErrorKind) -> bool {

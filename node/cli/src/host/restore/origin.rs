@@ -87,8 +87,9 @@ impl Origin {
                     .map(|own| (own.revision, Some((own.reached, own.time_ms))))
             }
         };
-        database.close();
+        let closed = database.close();
         let (revision, reached) = ends?;
+        closed.map_err(|error| Failure::caused(Exit::Refused, &error))?;
         Ok(Restored {
             node: new.node,
             cluster: new.cluster,

@@ -89,7 +89,7 @@ fn a_damaged_header_of_the_newest_log_file_is_corruption() {
 #[test]
 fn a_lost_newest_log_file_is_corruption_at_open() {
     let (disk, writer, _) = begin();
-    writer.database.close();
+    writer.database.close().unwrap();
     let path = &disk.paths_with(".wal")[0];
     disk.remove(path).unwrap();
     let error = follow_on(disk).unwrap_err();
@@ -221,7 +221,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     // The sync at the close fails, and the second batch leaves the page cache.
     let lost = Fault::LostSync { errno: 5 };
     faults.add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
-    writer.database.close();
+    writer.database.close().unwrap();
     let path = &disk.paths_with(".wal")[0];
     let durable = disk.durable_bytes(path).unwrap();
     disk.corrupt(path, |bytes| *bytes = durable).unwrap();
@@ -236,7 +236,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
 #[test]
 fn another_database_in_the_directory_is_not_followed() {
     let (disk, mut writer, mut reader) = begin();
-    writer.database.close();
+    writer.database.close().unwrap();
     for path in disk.paths_with("") {
         disk.remove(&path).unwrap();
     }

@@ -122,7 +122,7 @@ impl Writer {
     }
 
     pub(super) fn restart(&mut self) {
-        self.database.close();
+        self.database.close().unwrap();
         self.database = self.stage.open_with(self.options.clone()).unwrap();
     }
 

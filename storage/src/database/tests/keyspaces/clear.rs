@@ -153,7 +153,7 @@ fn a_closed_database_neither_clears_nor_drops() {
     let site = Site::new();
     let keyspace = site.keyspace("a");
     keyspace.write(puts(0..1)).unwrap();
-    site.database.close();
+    site.database.close().unwrap();
     assert!(matches!(keyspace.clear(), Err(StorageError::Closed)));
     let dropped = site.database.drop_keyspace("a");
     assert!(matches!(dropped, Err(StorageError::Closed)));

@@ -188,7 +188,7 @@ fn a_close_after_any_step_ends_a_compaction() {
                 left -= usize::from(site.stage.executor.step_one());
                 std::thread::yield_now();
             }
-            site.database.close();
+            site.database.close().unwrap();
             caller.join().unwrap()
         });
         match result {

@@ -151,6 +151,6 @@ fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
         }
     });
     assert_eq!(keys(&second).len(), 300);
-    database.close();
+    database.close().unwrap();
     check_copy(directory());
 }

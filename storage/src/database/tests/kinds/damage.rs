@@ -101,7 +101,7 @@ fn a_store_that_is_missing_cut_off_foreign_or_newer_is_refused_by_name() {
 fn inspection_lists_and_verifies_stores() {
     for kind in KINDS {
         let fixture = filled(kind, options());
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let inspection = Inspection::new(directory(), Arc::new(fixture.disk.clone())).unwrap();
         let verified = inspection.verify().unwrap();
         assert_eq!((verified.tables, verified.faults.len()), (1, 0));
@@ -123,7 +123,7 @@ fn inspection_lists_and_verifies_stores() {
 fn a_repair_keeps_all_but_the_damaged_part_of_a_store() {
     for kind in KINDS {
         let fixture = filled(kind, options());
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let whole = fixture.disk.kill_clone();
         let report = Database::repair(directory(), options(), &repairing(&whole)).unwrap();
         assert_eq!(report, Vec::<String>::new());

@@ -35,7 +35,7 @@ fn write() -> MemFs {
         keyspace.flush();
         stage.idle();
     }
-    database.close();
+    database.close().unwrap();
     disk
 }
 

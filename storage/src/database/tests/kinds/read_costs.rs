@@ -75,7 +75,7 @@ fn keys_are_listed_counted_and_found_without_their_large_values() {
             written.insert(number, &value, ttl);
         }
         written.flush();
-        written.database.close();
+        written.database.close().unwrap();
         let counted = Counted::open(written.stage, written.disk, kind);
         counted.take_bytes();
         let keyspace = &counted.keyspace;

@@ -29,7 +29,7 @@ fn large_hash() -> (Modelled, HookedFs<Reads>) {
 #[test]
 fn an_open_reads_no_record_of_a_hash() {
     let (fixture, counted) = large_hash();
-    fixture.database.close();
+    fixture.database.close().unwrap();
     let stage = Stage::new(Arc::new(counted.clone()));
     let database = stage.open_with(options()).unwrap();
     let keyspace = database.keyspace_with("data", KeyspaceOptions::hash());

@@ -74,15 +74,13 @@ impl Writer {
 
     /// Ends the file with a durable seal, which also witnesses the last sync.
     fn seal(&mut self, mut group: Group) -> Vec<Completion> {
-        let sealed = self.write_seal(&mut group);
+        let sealed = self.write_seal(&mut group).map_err(Arc::new);
         if let Err(error) = &sealed {
-            tracing::warn!(%error, "cannot seal the log, the next open repairs it");
+            tracing::error!(%error, "cannot seal the log, writes that were not synced may be lost");
+            self.wal.lock().status = Status::Poisoned(Arc::clone(error));
         }
         self.wal.counters.unqueued(group.waiting_bytes);
-        complete(
-            group.callbacks,
-            sealed.map_err(|error| StorageError::Poisoned(Arc::new(error))),
-        )
+        complete(group.callbacks, sealed.map_err(StorageError::Poisoned))
     }
 
     fn write_seal(&mut self, group: &mut Group) -> io::Result<()> {

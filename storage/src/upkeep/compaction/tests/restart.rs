@@ -85,7 +85,7 @@ fn much_to_compact_is_compacted_after_the_next_open() {
         let database = write(&disk, never, style).database;
         assert_eq!(database.metrics().compactions, 0);
         let killed = disk.kill_clone();
-        database.close();
+        database.close().unwrap();
         check(&killed, style, "killed");
         check(&disk, style, "closed");
     }
@@ -107,7 +107,7 @@ fn an_interrupted_compaction_is_done_after_the_next_open() {
         assert!(table_files(&disk) > tables, "some of the outputs are there");
         let killed = disk.kill_clone();
         let cut = disk.crash_clone(&SeededRng::new(1));
-        database.close();
+        database.close().unwrap();
         for (disk, context) in [(killed, "killed"), (cut, "power cut"), (disk, "closed")] {
             check(&disk, style, context);
         }

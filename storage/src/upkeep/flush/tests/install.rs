@@ -128,7 +128,7 @@ fn an_install_that_waits_is_answered_when_the_database_is_closed() {
         for _ in 0..steps {
             fixture.stage.executor.step_one();
         }
-        fixture.database.close();
+        fixture.database.close().unwrap();
         let outcomes = outcomes.lock().unwrap();
         assert_eq!(outcomes.len(), 1, "after {steps} steps");
         let installed = outcomes[0].is_ok();

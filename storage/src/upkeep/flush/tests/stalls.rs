@@ -156,7 +156,7 @@ fn waiting_ends_with_the_database() {
     refuse_tables(&fixture);
     fill(&fixture);
     let woken = wait(&fixture);
-    fixture.database.close();
+    fixture.database.close().unwrap();
     assert_eq!(woken.load(Ordering::SeqCst), 1);
     assert!(fixture.has_room());
     assert_eq!(wait(&fixture).load(Ordering::SeqCst), 1);
