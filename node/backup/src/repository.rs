@@ -79,7 +79,6 @@ impl AsyncRepository {
                 vfs: Arc::clone(&seams.vfs),
                 rng: Arc::clone(&seams.rng),
                 path: path.clone(),
-                near_miss: target.near_miss(),
             }),
             Target::Bucket { bucket, prefix } => {
                 Arc::new(s3::connect(bucket, prefix, environment, seams)?)

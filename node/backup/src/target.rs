@@ -42,7 +42,10 @@ impl Target {
         let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric());
         let url = given.to_str().and_then(|text| text.split_once("://"));
         let Some((scheme, rest)) = url.filter(|(scheme, _)| is_scheme(scheme)) else {
-            return Ok(Self::Directory(given.to_owned()));
+            return match near_miss(given) {
+                Some(cause) => Err(cause.to_owned()),
+                None => Ok(Self::Directory(given.to_owned())),
+            };
         };
         // Nothing is quoted: a URL may hold a password.
         if !scheme.eq_ignore_ascii_case("s3") {
@@ -71,39 +74,36 @@ impl Target {
             prefix: parts.iter().flat_map(|part| [*part, "/"]).collect(),
         })
     }
+}
 
-    /// Why a directory is probably a mistyped target, and what to write instead. Such a directory is
-    /// never created: backups on the node's own disk would count as good ones.
-    pub fn near_miss(&self) -> Option<&'static str> {
-        let Self::Directory(path) = self else {
-            return None;
-        };
-        let text = path.to_string_lossy().to_lowercase();
-        let is_stray =
-            |letter: char| letter.is_whitespace() || "\"'`“”„‘’<=\\${\u{feff}".contains(letter);
-        if text.starts_with(is_stray) {
-            return Some(
-                "the target begins with a quote, a space or a sign: remove that, or write ./ before a directory of that name",
-            );
-        }
-        let first = text.split(['/', '\\']).next().unwrap_or_default();
-        // Not the minutes of a time.
-        let is_port = |rest: &str| rest.parse::<u16>().is_ok_and(|port| port >= 80);
-        let is_named = first.split_once([':', ';']).is_some_and(|(kind, rest)| {
-            REMOTE_KINDS.contains(&kind) || rest.is_empty() || is_port(rest)
-        });
-        let lacks_colon = first.trim_end_matches(|letter: char| !letter.is_alphanumeric()) == "s3"
-            && ["//", "\\"]
-                .iter()
-                .any(|slash| text[first.len()..].starts_with(slash));
-        let is_remote = is_named
-            || lacks_colon
-            || (first != "." && text.contains("://"))
-            || REMOTE_DOMAINS.iter().any(|domain| first.ends_with(domain));
-        is_remote.then_some(
+/// Why `path` is probably a mistyped bucket, and what to write instead. As a directory, it would put
+/// backups on the node's own disk, where they count as good ones.
+fn near_miss(path: &Path) -> Option<&'static str> {
+    let text = path.to_string_lossy().to_lowercase();
+    let is_stray =
+        |letter: char| letter.is_whitespace() || "\"'`“”„‘’<=\\${\u{feff}".contains(letter);
+    if text.starts_with(is_stray) {
+        return Some(
+            "the target begins with a quote, a space or a sign: remove that, or write ./ before a directory of that name",
+        );
+    }
+    let first = text.split(['/', '\\']).next().unwrap_or_default();
+    // Not the minutes of a time.
+    let is_port = |rest: &str| rest.parse::<u16>().is_ok_and(|port| port >= 80);
+    let is_named = first.split_once([':', ';']).is_some_and(|(kind, rest)| {
+        REMOTE_KINDS.contains(&kind) || rest.is_empty() || is_port(rest)
+    });
+    let lacks_colon = first.trim_end_matches(|letter: char| !letter.is_alphanumeric()) == "s3"
+        && ["//", "\\"]
+            .iter()
+            .any(|slash| text[first.len()..].starts_with(slash));
+    let is_remote = is_named
+        || lacks_colon
+        || (first != "." && text.contains("://"))
+        || REMOTE_DOMAINS.iter().any(|domain| first.ends_with(domain));
+    is_remote.then_some(
             "the target is neither a bucket nor clearly a directory: write s3://BUCKET/PREFIX, or ./ before a directory of that name",
         )
-    }
 }
 
 impl fmt::Display for Target {

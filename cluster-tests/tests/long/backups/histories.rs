@@ -328,12 +328,13 @@ async fn the_restored_node_that_has_served_stays_across_restarts() {
     kelp.check(&start(1, &join), 5, refusal);
 }
 
-#[tokio::test]
-async fn a_mistyped_bucket_becomes_no_directory_and_an_existing_one_stays_in_use() {
+#[test]
+fn a_mistyped_bucket_is_refused_also_if_such_a_directory_exists() {
     let mut node = Single::new();
-    node.start(1, "--backup-to s3:/bucket/shop");
-    node.fails_with("write s3://BUCKET/PREFIX").await;
+    node.start(1, "");
     let kelp = node.kelp.with_long_timeout();
+    let start = "start --dir other --certs n1 --backup-to s3:/bucket/shop";
+    kelp.check(start, 2, "write s3://BUCKET/PREFIX");
     for command in ["backup", "backup --keep 2", "backup verify", "backup list"] {
         kelp.check(
             &format!("{command} s3:/bucket/shop"),
@@ -345,10 +346,8 @@ async fn a_mistyped_bucket_becomes_no_directory_and_an_existing_one_stays_in_use
     assert!(!kelp.path("s3:").exists() && !kelp.path("\"s3:").exists());
 
     kelp.succeeds("backup ./s3:single");
-    kelp.check("backup s3:single", 0, "a local directory is used");
-    fs::create_dir_all(kelp.path("s3:/bucket/shop")).unwrap();
-    until_archived(&kelp, 0).await;
-    kelp.check("backup verify s3:/bucket/shop", 0, "all whole");
+    kelp.check("backup s3:single", 2, "./ before a directory");
+    kelp.check("backup verify ./s3:single", 0, "all whole");
 }
 
 #[tokio::test]

@@ -18,8 +18,6 @@ pub(crate) struct Directory {
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) path: PathBuf,
-    /// Why `path` must not be created, if it must not.
-    pub(crate) near_miss: Option<&'static str>,
 }
 
 impl Directory {
@@ -32,11 +30,6 @@ impl Directory {
         let path = self.path.join(name);
         let folder = path.parent().unwrap_or(&self.path);
         if !self.vfs.exists(folder).map_err(at(folder))? {
-            if let Some(cause) = self.near_miss
-                && !self.vfs.exists(&self.path).map_err(at(&self.path))?
-            {
-                return Err(RepositoryError::Configuration(cause.to_owned()));
-            }
             self.vfs.create_dir_all(folder).map_err(at(folder))?;
             let above = folder.parent().filter(|_| folder != self.path);
             let above = above.unwrap_or(&self.path);

@@ -163,10 +163,7 @@ fn targets_and_moments_are_read_as_people_write_them() {
 #[test]
 fn near_misses_of_a_bucket_are_told_from_directories() {
     let is_near_miss = |text: &&str| {
-        Target::parse(Path::new(text))
-            .unwrap()
-            .near_miss()
-            .is_some()
+        Target::parse(Path::new(text)).is_err_and(|cause| cause.contains("./ before a directory"))
     };
     let mistyped = [
         "s3:/b/p",

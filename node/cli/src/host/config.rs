@@ -52,11 +52,7 @@ pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit
     match args.command {
         ConfigCommand::Check { options } => {
             let settings = settings(&options, environment)?;
-            let near_miss = settings
-                .backups
-                .and_then(|backups| backups.target.near_miss());
-            let mut warnings = [variables::misspelt(), settings.warnings].concat();
-            warnings.extend(near_miss.map(|cause| format!("backup_to: {cause}")));
+            let warnings = [variables::misspelt(), settings.warnings].concat();
             if warnings.is_empty() {
                 terminal::message("the configuration is sound");
             }

@@ -31,9 +31,6 @@ pub(super) fn schedule(
     let Some(settings) = settings else {
         return Ok(None);
     };
-    if let Some(cause) = settings.target.near_miss() {
-        tracing::warn!(cause, "backup_to is used only if it is a directory already");
-    }
     let environment = |name: &str| std::env::var(name).ok();
     let executor = ThreadExecutor::new(Arc::clone(&seams.clock));
     let seams = Seams {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kelp_backup::{AsyncRepository, Target, is_shard_folder, shard_path};
-use kelp_command::{Environment, Failure, terminal};
+use kelp_command::{Environment, Failure};
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, StateError, StateView};
 use kelp_storage::{BackupFolder, RealFs};
@@ -30,15 +30,8 @@ impl Place {
         environment: Environment<'_>,
     ) -> Result<Self, Failure> {
         let target = Target::parse(given).map_err(Failure::usage)?;
-        let near_miss = target.near_miss();
         let repository = generations::open(target, has_generations, environment)?;
-        let place = repository.map_or_else(|| Self::Single(given.to_owned()), Self::Generations);
-        match near_miss {
-            Some(cause) if !place.is_used() => return Err(Failure::usage(cause)),
-            Some(cause) => terminal::message(format!("a local directory is used; {cause}")),
-            None => {}
-        }
-        Ok(place)
+        Ok(repository.map_or_else(|| Self::Single(given.to_owned()), Self::Generations))
     }
 
     pub(crate) fn of_shard(&self, shard: GroupId) -> Self {
