@@ -54,7 +54,7 @@ fn must_be_quarantined(running: &Fixture, kind: DamageKind, path: &Path) {
     }
     running.run();
     assert_eq!(outcomes.counts(), (0, 2));
-    running.database.close().unwrap();
+    running.database.close().unwrap_err();
     running.faults.clear();
     let damage = quarantine_of(&running.stage).damage;
     assert_eq!(damage.kind, kind);

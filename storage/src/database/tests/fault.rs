@@ -48,7 +48,8 @@ fn run(faults: &FaultFs) -> Run {
         }
     }
     run.poisoned = database.metrics().poisoned;
-    database.close().unwrap();
+    let closed = database.close();
+    assert!(closed.is_err() || !run.poisoned);
     run
 }
 

@@ -27,6 +27,7 @@ fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
         return promised;
     };
     let rng = SeededRng::new(seed);
+    let mut accepted = promised.durable;
     for step in 0..OPERATIONS {
         let operation = match step {
             _ if kinds == Kinds::LSM => kinds.random(&rng),
@@ -41,12 +42,15 @@ fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
         if subject.attempt(&stage, &operation).is_err() {
             break;
         }
+        accepted = promised.states.len() - 1;
         if operation.durability() == Durability::Always {
-            promised.durable = promised.states.len() - 1;
+            promised.durable = accepted;
         }
         stage.idle();
     }
-    subject.database.close().unwrap();
+    if subject.database.close().is_ok() {
+        promised.durable = accepted;
+    }
     promised
 }
 

@@ -122,7 +122,9 @@ fn write_keyspaces() -> MemFs {
     batch.put(&users, "zoe", "in both");
     batch.put(&events, "1", "zoe");
     batch.delete(&users, "eve");
-    database.write(batch, WriteOptions::default()).unwrap();
+    database
+        .write(batch, WriteOptions::new(Durability::Os))
+        .unwrap();
     // A full file ends once the next one is prepared.
     let wal = &database.shared.wal;
     wal.files.want(wal.files.newest().next());

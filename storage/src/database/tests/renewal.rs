@@ -36,7 +36,7 @@ fn quarantined() -> (Stage, FaultFs, DatabaseId) {
     stage.flush(&keyspace);
     diverge(&stage, &database);
     let id = database.id();
-    database.close().unwrap();
+    database.close().unwrap_err();
     (stage, faults, id)
 }
 
@@ -132,7 +132,7 @@ fn a_vote_that_only_the_log_had_is_kept_once_a_start_has_shown_it() {
     assert_eq!(shown.unwrap(), "newer");
     database.quarantine(&damage(DamageKind::Corrupt));
     stage.run();
-    database.close().unwrap();
+    database.close().unwrap_err();
     drop(database);
     renew(&stage).unwrap();
     let log = stage.open().unwrap().log_of(0);
@@ -155,7 +155,7 @@ fn tables_of_a_renewed_directory_have_births_of_their_own() {
     let database = stage.open().unwrap();
     let old = births(&database);
     diverge(&stage, &database);
-    database.close().unwrap();
+    database.close().unwrap_err();
     drop(database);
     renew(&stage).unwrap();
     let database = stage.open().unwrap();
@@ -188,7 +188,7 @@ fn a_directory_that_went_back_counts_its_starts_on_from_what_others_know() {
         .unwrap();
     assert!(database.damage().is_some(), "nothing is taken any more");
     stage.run();
-    database.close().unwrap();
+    database.close().unwrap_err();
     assert!(matches!(stage.open(), Err(OpenError::Quarantined { .. })));
     renew(&stage).unwrap();
     assert_eq!(stage.open().unwrap().boot(), Boot::new(10));

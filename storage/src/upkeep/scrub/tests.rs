@@ -63,7 +63,7 @@ fn must_find_flip(part: &str, index: usize, position: usize) {
     assert_eq!(damage.path, path);
     assert_eq!(damage.kind, DamageKind::Corrupt);
     fixture.run();
-    fixture.database.close().unwrap();
+    fixture.database.close().unwrap_err();
     let again = fixture.stage.open();
     assert!(matches!(again, Err(OpenError::Quarantined { .. })));
 }

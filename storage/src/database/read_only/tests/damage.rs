@@ -221,7 +221,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     // The sync at the close fails, and the second batch leaves the page cache.
     let lost = Fault::LostSync { errno: 5 };
     faults.add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
-    writer.database.close().unwrap();
+    writer.database.close().unwrap_err();
     let path = &disk.paths_with(".wal")[0];
     let durable = disk.durable_bytes(path).unwrap();
     disk.corrupt(path, |bytes| *bytes = durable).unwrap();
