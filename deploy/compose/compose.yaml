@@ -18,6 +18,8 @@ x-node: &node
 
 x-node-environment: &node-environment
   KELP_JOIN: n1:4801,n2:4801,n3:4801
+  # A client certificate has only the rights of its user.
+  KELP_AUTH: "true"
   # /livez and /readyz for load balancers on this network, which have no certificate.
   KELP_HEALTH: 0.0.0.0:4799
 
@@ -69,7 +71,22 @@ services:
     ports: ["4820:4800", "6381:6379"]
     volumes: ["n3-certificates:/etc/kelp/certs:ro", "n3-data:/var/lib/kelp"]
 
-  # A client: `docker compose run --rm kelp status`.
+  # Gives each client certificate its user, at every start. The certificate of a node is an administrator.
+  users:
+    image: kelp
+    pull_policy: never
+    depends_on: ["n1", "n2", "n3"]
+    environment:
+      KELP_ENDPOINTS: n1:4800,n2:4800,n3:4800
+    entrypoint: ["/bin/sh", "-euc"]
+    command:
+      - |
+        add() { kelp --certs /etc/kelp/certs --timeout 2m user add --replace "$$@"; }
+        add app --role write,metrics --certificate app
+        add prometheus --role metrics --certificate prometheus
+    volumes: ["n1-certificates:/etc/kelp/certs:ro"]
+
+  # A client, as the user app: `docker compose run --rm kelp status`.
   kelp:
     image: kelp
     pull_policy: never
@@ -82,13 +99,13 @@ services:
     volumes: ["app-certificates:/etc/kelp/app:ro"]
 
   prometheus:
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.16.0
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
     ports: ["127.0.0.1:9090:9090"]
     depends_on:
-      certificates:
+      users:
         condition: service_completed_successfully
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro

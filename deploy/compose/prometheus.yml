@@ -1,4 +1,4 @@
-# Prometheus for the three nodes of compose.yaml. HTTP beyond loopback is TLS with a client certificate.
+# Prometheus for the three nodes of compose.yaml. HTTP beyond loopback is TLS. The user of its certificate has the role metrics.
 
 global:
   scrape_interval: 5s

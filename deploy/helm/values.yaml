@@ -45,7 +45,7 @@ certificates:
   shardMax: 7
 
 # Each user has `roles`, and may have `prefixes`, `rules`, `certificates`, and `passwordSecret` with `name` and `key`.
-# Without the last two, its password is generated into the secret RELEASE-users.
+# Without the last two, its password is generated into the secret RELEASE-users. Prefixes limit keys and channels.
 users:
   app:
     roles: [write]
