@@ -198,8 +198,10 @@ impl Api {
             is_tls: client.is_tls,
             has_session: false,
         };
-        if !matches!(endpoint.needs, Precondition::Nothing) {
-            login::identify(&mut call).await?;
+        if !matches!(endpoint.needs, Precondition::Nothing)
+            && let Some(refusal) = login::identify(&mut call).await?
+        {
+            return Ok(refusal);
         }
         if let Precondition::Right(action) = endpoint.needs {
             call.check(|rights| rights.check(action).map(|()| RightsCheck::Final))

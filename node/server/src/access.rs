@@ -23,6 +23,8 @@ mod peer;
 mod refusal_log;
 mod refusals;
 mod table_watch;
+#[cfg(test)]
+mod tests;
 mod when_woken;
 
 use std::net::SocketAddr;
@@ -44,7 +46,7 @@ use crate::replica::certificates::Certificates;
 
 pub(crate) use crate::observe::PortKind;
 pub use audit::AuditEntry;
-pub(crate) use audit::{audit_page_in_time, log_records};
+pub(crate) use audit::{audit_page_in_time, describe_range_deletion, log_records};
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
 pub(crate) use gate::Verdict;

@@ -7,6 +7,7 @@ mod databases;
 mod matrix;
 mod mixed;
 mod recovery;
+mod reports;
 
 use std::time::Duration;
 

@@ -169,13 +169,8 @@ impl Certified {
         self.check(line, 0, "")
     }
 
-    /// Trusts a CA, and waits until each node has applied that. The command needs only a majority,
-    /// and a node that restarts without the entry refuses the peers of that CA.
     fn trust(&self, file: &str) {
         self.kelp(&format!("certs trust {file}"));
-        for at in 0..3 {
-            assert!(!self.cluster.has(at, "absent"));
-        }
     }
 
     fn refuses(&self, line: &str, reason: &str) {

@@ -276,7 +276,7 @@ fn an_open_cluster_serves_and_lists_clients_without_a_user_until_it_is_closed() 
     let mut connections = [site.plaintext(), site.certified("old")];
     for http in &mut connections {
         http.check(None, 200);
-        http.check(Some(("scraper", "of another service")), 200);
+        http.check(Some(("scraper", "of a removed user")), 401);
         http.check(Some(("m", "wrong")), 401);
     }
     let open = access();

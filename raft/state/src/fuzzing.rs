@@ -1,6 +1,7 @@
 //! The fuzzing entry point for private decoders, which must not panic.
 
 use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
+use crate::features::EXACT_FEATURES;
 use crate::lineage::Position;
 use crate::shard::{Codec, PublishCount, ShardCommand, ShardState, SlotRule};
 use crate::state::{EpochRow, StateKey, decode_directory, decode_machine, decode_revision_base};
@@ -28,6 +29,7 @@ pub fn state_records(bytes: &[u8]) {
     if let Ok(command) = ShardCommand::decode(bytes) {
         assert_eq!(ShardCommand::decode(&command.encode()), Ok(command));
     }
+    let _ = AccessTable::default().read_row(&[&[ACCESS, 0], bytes].concat(), &[1]);
     for kind in 0..4 {
         let _ = AccessTable::default().read_row(&[ACCESS, kind], bytes);
     }
@@ -37,8 +39,8 @@ pub fn state_records(bytes: &[u8]) {
             Ok(&command)
         );
         let mut table = AccessTable::default();
-        if table.check(&command.change, 0).is_ok() {
-            table.change(command.change, 0);
+        if table.check(&command.change, 0, EXACT_FEATURES).is_ok() {
+            table.change(command.change, 0, EXACT_FEATURES);
         }
     }
 }

@@ -78,8 +78,9 @@ pub enum StateError {
     /// See [`StateView::refuse_overdue`].
     #[error("a key is past its deadline, and the cluster cannot commit its expiry; try again")]
     Overdue,
-    /// A key or value is malformed.
-    #[error("the state is corrupt at key {key:?}")]
+    /// A key or value is malformed. The text reaches the status and the log, so it has only the
+    /// kind of the row, and nothing of a user's key.
+    #[error("the state is corrupt at a key of {} bytes that starts with {:02x?}", key.len(), &key[..key.len().min(2)])]
     Corrupt {
         /// The engine's key.
         key: Bytes,

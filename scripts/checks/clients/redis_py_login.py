@@ -43,7 +43,7 @@ def run(port, protocol):
     user = owner.acl_getuser("new")
     found = [user[field] for field in ("enabled", "passwords", "keys", "commands")]
     check(found, [True, ["1"], ["~new:*"], ["+set"]], "acl_getuser")
-    check("user new on #1 ~new:* &* -@all +@read +set" in owner.acl_list(), True, "acl_list")
+    check("user new on #1 ~new:* resetchannels -@all +@read +set" in owner.acl_list(), True, "acl_list")
     check(connect("new", "first").acl_whoami(), "new", "acl_whoami")
     check(owner.acl_deluser("new"), 1, "acl_deluser")
 

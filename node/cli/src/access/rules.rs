@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use kelp_command::Failure;
-use kelp_redis::acl::{KeyAccess, KeyRule};
+use kelp_redis::acl::{KeyAccess, KeyRule, Rights};
 
 /// Release 0.2.0 does not know this rule.
 pub(super) const ALL_DATABASES: &str = "alldbs";
@@ -47,13 +47,14 @@ pub(super) struct RightsArgs {
     /// The user's roles, separated by commas
     #[arg(long = "role", value_enum, value_name = "ROLE", value_delimiter = ',')]
     roles: Vec<Role>,
-    /// Limit the role read or write to the keys with this prefix; may be repeated
+    /// Limit the role read or write to the keys and channels with this prefix; may be repeated
     #[arg(long = "prefix", value_name = "TEXT")]
     prefixes: Vec<OsString>,
     /// Limit the role read or write to this key; may be repeated
     #[arg(long = "single-key", value_name = "KEY")]
     keys: Vec<OsString>,
-    /// Limit the user to the channels that match this glob pattern; may be repeated
+    /// Give the user the channels that match this glob pattern, in place of those of its role or
+    /// prefix; may be repeated
     #[arg(long = "channel", value_name = "PATTERN")]
     channels: Vec<String>,
     /// Limit the user to these databases, separated by commas
@@ -72,12 +73,12 @@ impl RightsArgs {
     /// The rules that end the limits which an existing user would keep beside new roles. `+@all`
     /// ends those on the commands that need no right.
     pub(super) fn resets(&self) -> Vec<String> {
-        let resets = [ALL_DATABASES, "allchannels", "+@all"].into_iter();
+        let resets = [ALL_DATABASES, "+@all"].into_iter();
         let resets = resets.filter(|_| !self.roles.is_empty());
         resets.map(str::to_owned).collect()
     }
 
-    /// The rules for these flags. Roles replace all former rights on commands and keys.
+    /// The rules for these flags. Roles replace all former rights on commands, keys and channels.
     pub(super) fn rules(&self) -> Result<Vec<String>, Failure> {
         let mut ordered = self.roles.clone();
         ordered.sort_unstable();
@@ -110,16 +111,30 @@ impl RightsArgs {
             let text = "the roles backup and admin need all databases: leave out --database";
             return Err(Failure::usage(text));
         }
-        let mut rules = Vec::new();
-        if !self.channels.is_empty() {
-            rules.push("resetchannels".to_owned());
-            rules.extend(self.channels.iter().map(|pattern| format!("&{pattern}")));
-        }
+        let mut rules = self.channel_rules();
         if !self.databases.is_empty() {
             let numbers: Vec<_> = self.databases.iter().map(u8::to_string).collect();
             rules.push(format!("db={}", numbers.join(",")));
         }
         Ok(rules)
+    }
+
+    /// A user with all keys gets all channels, and one with a prefix those of its prefix.
+    fn channel_rules(&self) -> Vec<String> {
+        let uses_channels = |role: &Role| matches!(role, Role::Read | Role::Write | Role::Admin);
+        let has_all_keys = self.prefixes.is_empty() && self.keys.is_empty();
+        let granted: Vec<_> = if !self.channels.is_empty() {
+            let patterns = self.channels.iter();
+            patterns.map(|pattern| format!("&{pattern}")).collect()
+        } else if self.roles.is_empty() {
+            return Vec::new();
+        } else if has_all_keys && self.roles.iter().any(uses_channels) {
+            return vec!["allchannels".to_owned()];
+        } else {
+            let prefixes = self.prefixes.iter().filter_map(|prefix| prefix.to_str());
+            prefixes.filter_map(channels_with_prefix).collect()
+        };
+        [vec!["resetchannels".to_owned()], granted].concat()
     }
 
     fn key_rules(&self) -> Result<Vec<String>, Failure> {
@@ -161,6 +176,18 @@ impl RightsArgs {
         });
         Ok(rules.map(|rule| rule.to_string()).collect())
     }
+}
+
+/// The rule for the channels with this prefix; `None` if no rule can spell it, as with a space.
+fn channels_with_prefix(prefix: &str) -> Option<String> {
+    let mut rule = "&".to_owned();
+    for character in prefix.chars() {
+        rule.extend(r"*?[\".contains(character).then_some('\\'));
+        rule.push(character);
+    }
+    rule.push('*');
+    let is_valid = Rights::none("").apply(rule.as_bytes()).is_ok();
+    is_valid.then_some(rule)
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ struct NameArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Prints a generated password, once, unless you give a password or a certificate. The roles read and
-write cover all keys unless you limit them. Exit code 1: the user exists.
+write cover all keys and channels unless you limit them. Exit code 1: the user exists.
 
 Examples:
   kelp user add app --role write --prefix app: > app.password

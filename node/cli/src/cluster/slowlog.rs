@@ -15,7 +15,7 @@ use crate::base::{ClientArgs, Context};
 #[command(after_help = "\
 Each node keeps its last 128 requests that took 100 ms or more, including Redis commands, and
 the last 128 that changed the cluster or deleted many keys. Times run from reading the request
-until the reply is ready, and exclude the network.
+until the reply is ready, and exclude the network. A key is shown only if you may read it.
 
 Examples:
   kelp slowlog

@@ -151,7 +151,12 @@ impl Server {
         }
         let path = request.head.uri.path().strip_prefix("/api/v1/");
         let path = path.ok_or_else(ApiError::not_found)?;
-        let identity = self.callers.identify(&request.head.headers);
+        let identity = match self.callers.identify(&request.head.headers) {
+            None if !matches!(path, "login" | "logout") => {
+                return Ok(self.callers.refuse_ended_session());
+            }
+            identity => identity.unwrap_or_default(),
+        };
         let method = match &request.head.method {
             &Method::HEAD => Method::GET,
             other => other.clone(),

@@ -98,13 +98,14 @@ impl Call {
     }
 }
 
-/// Logs the gate in by Basic credentials or else by a session. A session that has ended counts as
-/// none, because a browser keeps its cookie when the node restarts.
-pub(super) async fn identify(call: &mut Call) -> Result<(), ApiError> {
+/// Logs the gate in by Basic credentials or else by a session. Returns the refusal of a session
+/// that has ended: in an open cluster, its client would else continue with all rights.
+pub(super) async fn identify(call: &mut Call) -> Result<Option<Response>, ApiError> {
     let headers = &call.request.head.headers;
     if headers.get(AUTHORIZATION).is_some_and(client::is_basic) {
         let logged_in = client::log_in(&mut call.gate, headers).await;
-        return logged_in.map_err(|refusal| call.refused(&refusal));
+        logged_in.map_err(|refusal| call.refused(&refusal))?;
+        return Ok(None);
     }
     let (name, now) = (call.cookie_name(), call.node.clock.monotonic());
     for token in cookies(headers, &name) {
@@ -113,7 +114,9 @@ pub(super) async fn identify(call: &mut Call) -> Result<(), ApiError> {
             _ => call.api.sessions.end(token),
         }
     }
-    Ok(())
+    let has_ended = !call.has_session && cookies(headers, &name).any(|token| !token.is_empty());
+    let refusal = || call.refused(&AccessRefusal::NoLogin).into_response();
+    Ok(has_ended.then(|| call.with_cookie("", 0, refusal())))
 }
 
 /// `POST /api/v1/login`

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use axum::response::Response;
 use futures_util::future::join_all;
-use kelp_redis::acl::{Action, KeyAccess, KeyRule, Rights};
+use kelp_redis::acl::Rights;
 use kelp_server::observe::reports::{ReportKind, ReportRequest, SlowRequest};
-use kelp_server::ports::connections::KeyStart;
+use kelp_server::ports::connections::VisibleKeys;
 use serde::Serialize;
 
 use super::{Api, Call};
@@ -69,25 +69,10 @@ impl SlowRequests {
     }
 
     fn shown_to(&self, rights: &Rights) -> Self {
-        let rules = rights.key_rules().iter();
-        let rules =
-            rules.filter(|rule| rule.access != KeyAccess::Write && rights.allow(Action::Get));
-        let rules: Vec<_> = rules
-            .map(|rule| (rule, rule.key.escape_ascii().to_string()))
-            .collect();
-        // An escaped key starts with an escaped prefix exactly if the bytes do.
-        let covers = |key: &str, (rule, escaped): &(&KeyRule, String)| {
-            if rule.is_prefix {
-                key.starts_with(escaped)
-            } else {
-                key == escaped && KeyStart::is_whole(&rule.key)
-            }
-        };
+        let visible = VisibleKeys::of(rights);
         let mut shown = self.clone();
         for request in &mut shown.requests {
-            request
-                .key
-                .take_if(|key| !rules.iter().any(|rule| covers(key, rule)));
+            request.key.take_if(|key| !visible.has_escaped(key));
         }
         shown
     }
@@ -118,30 +103,5 @@ mod tests {
         ];
         let shown = SlowRequests::of(logs).shown_to(&rights("~a:* +@read"));
         check_golden("http_slow.json", &shown);
-    }
-
-    #[test]
-    fn a_key_is_shown_only_to_its_readers() {
-        let is_shown = |rules: &str, key: &str| {
-            let all = SlowRequests::of(vec![(1, Some(log(0, key)))]);
-            all.shown_to(&rights(rules)).requests[0].key.is_some()
-        };
-        assert!(is_shown("~* +@read", "k"));
-        assert!(is_shown("%R~é* +@read", r"\xc3\xa9t"));
-        assert!(is_shown("~k +@read", "k"));
-        for rules in [
-            "+@metrics",
-            "~* +@metrics",
-            "%W~* +@all",
-            "~k +@read",
-            "~k12* +@read",
-        ] {
-            assert!(!is_shown(rules, "k1"), "{rules}");
-        }
-        let start = "k".repeat(32);
-        assert!(
-            !is_shown(&format!("~{start} +@read"), &start),
-            "it may go on"
-        );
     }
 }

@@ -1,9 +1,11 @@
 //! Reads the audit records, and copies each new one to this node's log.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use kelp_raft::access::AuditRecord;
 use kelp_raft::{Raft, Revision};
+use kelp_redis::arguments::shown;
 use kelp_seams::Executor;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,9 @@ pub(crate) const PAGE_RECORDS_MAX: usize = 1_000;
 
 /// The time to read a page: the default deadline of a request.
 const PAGE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// The start of the only description that has keys.
+const RANGE_DELETION: &str = "delete the range from '";
 
 /// An audit record as JSON (`docs/formats/access.md`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +48,11 @@ impl AuditEntry {
         let (flush, id) = self.command.rsplit_once(", id ")?;
         flush.starts_with("flush").then_some(id)
     }
+
+    /// Removes the bounds of a deleted range, for a reader who may not read all keys.
+    pub(crate) fn hide_keys(&mut self) {
+        self.command = without_keys(&self.command).into_owned();
+    }
 }
 
 impl From<AuditRecord> for AuditEntry {
@@ -57,6 +67,19 @@ impl From<AuditRecord> for AuditEntry {
             revision_before: None,
         }
     }
+}
+
+/// The description of the deletion of a range. Its record continues with ` in database N`.
+pub(crate) fn describe_range_deletion(start: &[u8], end: &[u8]) -> String {
+    format!("{RANGE_DELETION}{}' to '{}'", shown(start), shown(end))
+}
+
+pub(super) fn without_keys(description: &str) -> Cow<'_, str> {
+    let Some(rest) = description.strip_prefix(RANGE_DELETION) else {
+        return description.into();
+    };
+    let after_bounds = rest.rsplit_once('\'').map_or("", |(_, after)| after);
+    format!("delete a range of keys{after_bounds}").into()
 }
 
 /// Like `audit_page`, for a client, which must not wait for a hung disk. It skips all but the newest
@@ -104,7 +127,8 @@ pub(crate) fn log_records(access: Arc<Access>) -> impl Future<Output = ()> {
                     Err(error) => return tracing::error!(?error, "cannot read the audit records"),
                 };
             next = page.last().map_or(*end.borrow(), |last| last.number + 1);
-            for entry in page {
+            for mut entry in page {
+                entry.hide_keys();
                 let json = serde_json::to_string(&entry).expect("texts and numbers always encode");
                 logs::audit_record(&json);
             }

@@ -7,6 +7,7 @@ use crate::security::certs::Identity;
 use crate::security::tls::ClientCertificate;
 
 /// A Kelp client name decides first, then the whole names. Names of two users decide nothing.
+/// Nor does a certificate with a removed name fall to another of its names, which may have more rights.
 pub(super) fn credential_of(
     certificate: &ClientCertificate,
     cluster: ClusterId,
@@ -18,9 +19,12 @@ pub(super) fn credential_of(
         _ => None,
     };
     let whole = certificate.names.iter().filter(|name| is_whole_name(name));
+    let mut all = client.into_iter().chain(whole.clone().map(String::as_str));
+    let has_removed = all.any(|name| table.is_removed_certificate(name));
     let mut named = whole.filter_map(|name| Some((name, table.user_with_certificate(name)?.id)));
     let name = match (client, named.next()) {
         (Some(client), _) if table.user_with_certificate(client).is_some() => client,
+        _ if has_removed => return None,
         (_, Some((name, user))) => named.all(|(_, other)| other == user).then_some(name)?,
         (client, None) => client?,
     };

@@ -8,18 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
-use kelp_raft::shard::SharedTable;
-use kelp_raft::{ACCESS_FEATURES, Command, Operation, ReplyStatus};
+use kelp_raft::shard::{FIRST_SHARD, SharedTable};
+use kelp_raft::{ACCESS_FEATURES, Command, EXACT_FEATURES, Operation, ReplyStatus};
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use kelp_seams::ColdSort;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::edit::keep_password_numbers;
+use super::audit::without_keys;
+use super::edit::{keep_password_numbers, new_user};
 use super::{Access, AccessRefusal, UserEdit, source_text};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
-use crate::replica::shard::{ShardError, TableChange};
+use crate::replica::shard::{ShardError, ShardReport, TableChange};
 use crate::security::certs::pem::hexadecimal;
 
 /// The time for a change, with its retries: that of a request without a deadline.
@@ -33,6 +34,9 @@ const ENABLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest description in an audit record, which bounds each kind of record to about 20 MB.
 const DESCRIPTION_BYTES_MAX: usize = 2_048;
+
+/// The changes that wait for [`EXACT_FEATURES`], as an error names them.
+const REMOVALS: &str = "removals of a user's certificate from an open cluster";
 
 /// The client that causes a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +108,13 @@ impl Access {
         checked.map_err(|missing| AccessRefusal::Denied(missing.into()))
     }
 
+    /// The rights of `actor` in the applied table, for a reply that depends on them.
+    pub(crate) fn rights_of(&self, actor: Actor) -> Result<Arc<Rights>, AccessRefusal> {
+        let table = self.table();
+        let user = self.user_of(&table, &actor.credential);
+        Ok(Arc::clone(&user.ok_or(AccessRefusal::NoLogin)?.rights))
+    }
+
     /// Makes the change that `derive` returns for the newest table, and records `description`.
     /// Returns the table that it was made on.
     pub(crate) async fn change(
@@ -135,9 +146,12 @@ impl Access {
             let table = self.authorize(actor, check).await?;
             let change = derive(&table)?;
             self.wait_for_features(change.needed_features()).await?;
+            if table.is_legacy_on() && !table.certificates_lost_by(&change).is_empty() {
+                self.wait_until_removals_are_remembered().await?;
+            }
             let now = self.parts.replica.raft.now();
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
-            let checked = table.check(&change, now);
+            let checked = table.check(&change, now, self.parts.replica.raft.features());
             checked.map_err(|error| AccessError::Invalid(error.to_string()))?;
             let is_shared = change != AccessChange::Nothing;
             let adds = matches!(change, AccessChange::SetUser(_));
@@ -230,7 +244,7 @@ impl Access {
             let source = source_text(actor.address);
             tracing::warn!(
                 source,
-                command = description,
+                command = &*without_keys(description),
                 "the log is too busy for an audit record"
             );
         }
@@ -267,7 +281,7 @@ impl Access {
                 let text = "another client has just created this user; try again";
                 return Err(AccessError::Unavailable(text.into()));
             }
-            let before = before.map_or_else(|| User::new(name), |user| User::clone(user));
+            let before = before.map_or_else(|| new_user(name), |user| User::clone(user));
             let mut user = User {
                 salt: salt_of(table).unwrap_or(salt),
                 ..before.clone()
@@ -347,6 +361,20 @@ impl Access {
         bytes
     }
 
+    /// Below this feature version, shard 0 would make a removed certificate `legacy`.
+    async fn wait_until_removals_are_remembered(&self) -> Result<(), AccessError> {
+        self.wait_for_features(EXACT_FEATURES).await?;
+        let (replica, shard) = (&self.parts.replica, FIRST_SHARD);
+        let has_version = &|report: &ShardReport| report.features >= EXACT_FEATURES;
+        if replica.raft.group() == shard || replica.shards.find(shard, has_version).await.is_some()
+        {
+            return Ok(());
+        }
+        Err(AccessError::Unavailable(format!(
+            "{REMOVALS} need feature version {EXACT_FEATURES}, and no node of shard 0 reports it"
+        )))
+    }
+
     /// Fails with the members that keep the cluster below a feature version.
     pub(crate) async fn wait_for_features(&self, version: u32) -> Result<(), AccessError> {
         let replica = &self.parts.replica;
@@ -365,6 +393,7 @@ impl Access {
         }
         let subject = match version {
             ACCESS_FEATURES => "users and revocations",
+            EXACT_FEATURES => REMOVALS,
             kelp_raft::SLOT_RULE_FEATURES | kelp_raft::SHARD_FEATURES => {
                 "the commands of `kelp shard`"
             }

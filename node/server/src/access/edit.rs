@@ -212,7 +212,7 @@ impl Step {
                 *user = User {
                     salt: user.salt,
                     password_last: user.password_last,
-                    ..User::new(user.name())
+                    ..new_user(user.name())
                 };
             }
             Self::Right(rule) => {
@@ -222,6 +222,14 @@ impl Step {
         }
         Ok(())
     }
+}
+
+/// A user before its first rule, and after `reset`. As in Redis 7, it has no channels.
+pub(super) fn new_user(name: &str) -> User {
+    let mut user = User::new(name);
+    let applied = Arc::make_mut(&mut user.rights).apply(b"resetchannels");
+    applied.expect("this rule is valid");
+    user
 }
 
 /// Gives each password that `after` has removed and added again its number in `before`. Tools that

@@ -126,16 +126,6 @@ impl AccessGate {
         self.user().map_or("", |user| user.name())
     }
 
-    /// Whether the connection is `default` or `legacy`, and no user has this name.
-    pub(crate) fn is_open_without(&self, name: &[u8]) -> bool {
-        let is_named =
-            str::from_utf8(name).is_ok_and(|name| self.tables.peek().user(name).is_some());
-        !is_named
-            && self
-                .user()
-                .is_some_and(|user| matches!(user.id, UserId::DEFAULT | UserId::LEGACY))
-    }
-
     /// Whether the connection has lost its user, and must be closed.
     pub(crate) fn is_ended(&self) -> bool {
         self.is_ended

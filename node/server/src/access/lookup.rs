@@ -1,4 +1,5 @@
-//! Asks the other members for the user of a credential, until this node has confirmed its own table.
+//! Asks the other members about their tables: for the user of a credential, until this node has
+//! confirmed its own table, and whether they have applied a change.
 
 mod message;
 
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_raft::access::{Credential, User};
-use kelp_raft::{ACCESS_FEATURES, BusError, NodeId, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{ACCESS_FEATURES, BusError, GroupId, NodeId, PeerBus, PeerClass, SendPermit};
 use tokio::time::{sleep, timeout};
 
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
@@ -26,6 +27,9 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The pause between looks for a leader that can confirm the table: a fraction of an election.
 const LEADER_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause before a member that lacks a change is asked again: about one commit.
+const APPLIED_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the other members know about a credential.
 pub(super) enum LookupResult {
@@ -66,6 +70,28 @@ impl Access {
         }
     }
 
+    /// Those of `nodes` that do not show in time that they have all acknowledged changes.
+    pub(crate) async fn nodes_behind(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+        let Ok(table) = self.confirmed_table().await else {
+            return nodes;
+        };
+        let (own, revision) = (self.parts.replica.raft.status().node, table.revision());
+        nodes.retain(|node| *node != own);
+        let late = nodes.into_iter().map(|node| async move {
+            let applied = timeout(CONFIRM_FULLY, self.wait_for_revision(node, revision));
+            applied.await.is_err().then_some(node)
+        });
+        task::join_few(late).await.into_iter().flatten().collect()
+    }
+
+    async fn wait_for_revision(&self, node: NodeId, revision: u64) {
+        let group = self.parts.replica.shards.group_of(node);
+        let query = || self.query_member(group, node, Credential::Anonymous, ANSWER_TIME_MAX);
+        while query().await.is_none_or(|reply| reply.revision < revision) {
+            sleep(APPLIED_PAUSE).await;
+        }
+    }
+
     /// The reply with the highest revision. That of the leader ends the wait for further ones.
     async fn newest_reply(&self, credential: Credential) -> Option<Reply> {
         let (leader, time_max) = match self.parts.replica.leadership.route() {
@@ -77,8 +103,11 @@ impl Access {
         }
         let known = self.parts.links.known().into_iter().map(|(peer, _)| peer);
         let peers: BTreeSet<_> = known.chain(leader).collect();
-        let query =
-            |peer| async move { (peer, self.query_member(peer, credential, time_max).await) };
+        let group = self.parts.replica.group;
+        let query = |peer| async move {
+            let reply = self.query_member(group, peer, credential, time_max);
+            (peer, reply.await)
+        };
         let mut queries: FuturesUnordered<_> = peers.into_iter().map(query).collect();
         let mut replies = Vec::new();
         while let Some((peer, reply)) = queries.next().await {
@@ -105,11 +134,12 @@ impl Access {
 
     async fn query_member(
         &self,
+        group: GroupId,
         peer: NodeId,
         credential: Credential,
         time_max: Duration,
     ) -> Option<Reply> {
-        let request = message::encode_request(self.parts.replica.group, credential);
+        let request = message::encode_request(group, credential);
         let (links, permit) = (&self.parts.links, SendPermit::for_features(ACCESS_FEATURES));
         let reply = links.call_permitted(peer, PeerClass::Forward, request, time_max, permit);
         match reply.await {

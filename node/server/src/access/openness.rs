@@ -74,10 +74,12 @@ impl Access {
     pub(crate) fn report(&self) -> ReportedAccess {
         let (table, now) = (self.table(), self.parts.clock.monotonic());
         let open = self.open_users(&table);
-        let has_user = |name: &String| table.user_with_certificate(name).is_some();
+        let is_named = |name: &String| {
+            table.user_with_certificate(name).is_some() || table.is_removed_certificate(name)
+        };
         let clients = lock(&self.open_clients);
         let clients = clients.0.iter().filter(|(client, _)| {
-            open.contains(&client.user) && !client.certificate.as_ref().is_some_and(has_user)
+            open.contains(&client.user) && !client.certificate.as_ref().is_some_and(is_named)
         });
         let clients = clients.map(|(client, last)| ReportedOpenClient {
             user: client.user.name().to_owned(),

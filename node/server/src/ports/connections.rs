@@ -19,6 +19,7 @@ mod read_check;
 pub(crate) mod reclaim;
 pub(crate) mod scan;
 mod slow_log;
+mod visible_keys;
 
 use tokio::task::JoinError;
 
@@ -28,8 +29,8 @@ pub(crate) use connection_slots::ConnectionSlots;
 pub use context::PortContext;
 pub(crate) use context::{ClusterView, Hints, NodeReports};
 pub(crate) use read_check::check_read;
-pub use slow_log::KeyStart;
-pub(crate) use slow_log::{Answered, SlowLog};
+pub(crate) use slow_log::{Answered, KeyStart, SlowLog, hide_slow_keys};
+pub use visible_keys::VisibleKeys;
 
 /// The epoch of every session token and scan cursor.
 pub(crate) const EPOCH: u64 = 0;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kelp_node::administration::{AuditEntry, UserInfo};
 use kelp_node::features::FIRST_RELEASE_FEATURES;
+use kelp_raft::{EXACT_FEATURES, KnownFeatures};
 use kelp_wire::{Scan, ScanBound, Watch};
 
 use super::*;
@@ -195,4 +196,34 @@ async fn users_wait_for_the_upgrade_and_the_refusal_names_the_old_member() {
         status == Status::Unavailable && text.contains("node 3 (n3)"),
         "{text}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_open_cluster_keeps_a_certificate_with_its_user_until_it_can_remember_the_removal() {
+    let mut cluster = TestCluster::configured(1, |options| {
+        options.logins = true;
+        options.features = Some(KnownFeatures {
+            newest: EXACT_FEATURES - 1,
+            ..FIRST_RELEASE_FEATURES
+        });
+    });
+    let admin = accepted(&cluster, 0, &certificate("admin")).await;
+    change(&admin, "app", "on cert=app").await;
+    let removal = AccessRequest::DeleteUser { name: "app".into() };
+    let (status, text) = ask(&admin, &removal).await;
+    assert!(
+        status == Status::Unavailable && text.contains("feature version 22"),
+        "{text}"
+    );
+    cluster.stop(0);
+    cluster.options.features = None;
+    cluster.start_node(0);
+    cluster.wait_for_leader();
+    execute(
+        &accepted(&cluster, 0, &certificate("admin")).await,
+        &removal,
+    )
+    .await;
+    let refused = connect(&cluster, 0, &certificate("app")).await.unwrap_err();
+    assert_eq!(refused.refusal(), Some(Status::Refused));
 }

@@ -192,3 +192,17 @@ fn files_of_an_unknown_ca_are_refused_and_counted_until_the_cluster_trusts_it() 
         &format!("kelp_node_certificate_expiry_timestamp_seconds {end}"),
     );
 }
+
+#[test]
+fn a_new_ca_is_confirmed_only_when_every_member_knows_it() {
+    let (_, mut nodes) = Certified::with_authority("first");
+    nodes.files.authority("second", 50);
+    nodes.cluster.stop(2);
+    nodes.cluster.wait_for_leader();
+    for _ in 0..2 {
+        nodes.check("certs trust second/ca.crt", 4, "but node 3 may not know");
+    }
+    nodes.cluster.start_node(2);
+    assert!(!nodes.cluster.has(2, "absent"));
+    nodes.trust("second/ca.crt");
+}

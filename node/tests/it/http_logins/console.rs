@@ -217,6 +217,27 @@ fn a_session_loses_what_its_user_loses() {
 }
 
 #[test]
+fn the_logins_of_a_removed_user_are_refused_by_an_open_cluster() {
+    let site = Site::local();
+    let session = site.plaintext().log_in("r", PASSWORD).session();
+    let answers = || {
+        [
+            site.plaintext().send(CLUSTER, &session, ""),
+            site.plaintext().send(CLUSTER, &basic("r"), ""),
+            site.certified("r").send(CLUSTER, PAGE, ""),
+        ]
+    };
+    assert_eq!(answers().map(|answer| answer.status), [403; 3]);
+    site.change(&AccessRequest::DeleteUser { name: "r".into() }.encode());
+    for _ in 0..2 {
+        let answers = answers();
+        assert_eq!(answers.each_ref().map(|answer| answer.status), [401; 3]);
+        let cookie = answers[0].header("set-cookie").expect("it is deleted");
+        assert!(cookie.contains("Max-Age=0"), "{cookie}");
+    }
+}
+
+#[test]
 fn slow_redis_commands_are_listed_with_the_keys_that_the_caller_may_read() {
     let site = Site::local();
     // A delete of many keys is listed however quick it is.

@@ -23,6 +23,9 @@ fn its_subscribers_get_the_events_of_a_switch_and_nothing_else() {
     // The events for this name would come first, and send clients to its further words.
     sentinels[at].send_words(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b"a 192.0.2.1 1"]);
     sentinels[at].expect_start("[");
+    // The events need no rule about channels.
+    ordinary[at].check("ACL SETUSER app on nopass +@all", "OK");
+    all.check("AUTH app any", "OK");
     all.check("PSUBSCRIBE *", "[psubscribe * :1]");
     node_redis.check("PSUBSCRIBE [-+]sdown", "[psubscribe [-+]sdown :1]");
     ordinary[old].check("PUBLISH news a", ":0");

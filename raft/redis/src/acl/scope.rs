@@ -1,4 +1,5 @@
-//! The channels and the databases of a user. A user without a rule about them has all.
+//! The channels and the databases of a user. A stored user without a rule about them has all, so a
+//! node gives each new user `resetchannels`.
 //!
 //! Channel rules are those of Redis 7, and database rules those of Valkey 9.1.
 
@@ -120,17 +121,23 @@ impl Scope {
             Route::Node(NodeCommand::Subscribe(topic)) => (usize::MAX, topic),
             _ => return Ok(()),
         };
-        let mut allows = |rule: &Bytes, name: &Bytes| match topic {
-            Topic::Pattern => rule == name,
-            Topic::Channel | Topic::Shard => {
-                Glob::from(rule.clone()).matches_within(name, steps) == Some(true)
-            }
+        let mut allows = |name: &Bytes| match topic {
+            Topic::Pattern => rules.contains(name),
+            Topic::Channel | Topic::Shard => self.allow_channel(name, steps),
         };
         let mut names = call.arguments.iter().skip(1).take(count);
-        match names.find(|name| !rules.iter().any(|rule| allows(rule, name))) {
+        match names.find(|name| !allows(name)) {
             Some(name) => Err(MissingRight::Channel(Bytes::copy_from_slice(name))),
             None => Ok(()),
         }
+    }
+
+    /// Takes the work of matching from `steps`.
+    pub(super) fn allow_channel(&self, channel: &[u8], steps: &mut u64) -> bool {
+        let matches =
+            |rule: &Bytes| Glob::from(rule.clone()).matches_within(channel, steps) == Some(true);
+        let rules = self.channels.as_ref();
+        rules.is_none_or(|rules| rules.iter().any(matches))
     }
 
     /// The first pattern ends the access to all channels.

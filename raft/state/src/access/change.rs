@@ -1,16 +1,18 @@
 //! Changes of the access table: their encoding as a command, their checks and their effects.
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::stored::{
     Row, authority_row, put_authority, put_list, put_revocation, put_short, read_authority,
-    read_list, read_revocation, read_text, revocation_row, user_row,
+    read_list, read_revocation, read_text, removed_certificate_row, revocation_row, user_row,
 };
 use super::{
-    AUTHORITIES_MAX, AccessTable, Authority, CertificateId, REVOCATIONS_MAX, Revocation, SerialId,
-    USERS_MAX, User, UserId,
+    AUTHORITIES_MAX, AccessTable, Authority, CertificateId, REMOVED_CERTIFICATES_MAX,
+    REVOCATIONS_MAX, Revocation, SerialId, USERS_MAX, User, UserId,
 };
-use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{DecodeError, SliceReader};
 
 /// The body of the log command `access`. It writes an audit record, and may change the table.
@@ -33,7 +35,8 @@ pub struct AccessCommand {
 pub enum AccessChange {
     /// Only the audit record is written.
     Nothing,
-    /// Creates a user, or replaces the one of its name.
+    /// Creates a user, or replaces the one of its name. Its certificate names no longer count as
+    /// removed. `legacy` does not keep those that it is given.
     SetUser(User),
     /// Removes the users of these names.
     DeleteUsers(Vec<String>),
@@ -78,7 +81,10 @@ pub enum ChangeError {
     )]
     Admin,
     /// `legacy` would get a credential.
-    #[error("The 'legacy' user has no passwords or certificates of its own")]
+    #[error(
+        "The 'legacy' user has no passwords or certificates of its own; it only takes a \
+         certificate that was removed from another user"
+    )]
     Legacy,
     /// A certificate name would belong to two users.
     #[error("The certificate '{certificate}' already belongs to the user '{user}'")]
@@ -88,6 +94,12 @@ pub enum ChangeError {
         /// The user that has it.
         user: String,
     },
+    /// A removed certificate name could not be remembered, and would be `legacy`.
+    #[error(
+        "An open cluster remembers at most {REMOVED_CERTIFICATES_MAX} removed certificates; turn \
+         the user off, or run `kelp auth enable` first"
+    )]
+    TooManyRemoved,
     /// A limit is reached.
     #[error("A cluster has at most {count_max} {what}")]
     TooMany {
@@ -158,7 +170,11 @@ impl AccessCommand {
 
 impl AccessTable {
     /// Checks that a change keeps the invariants and limits at the Unix time `now`.
-    pub fn check(&self, change: &AccessChange, now: u64) -> Result<(), ChangeError> {
+    pub fn check(&self, change: &AccessChange, now: u64, features: u32) -> Result<(), ChangeError> {
+        let count = self.removed_certificates.len() + self.certificates_lost_by(change).len();
+        if count > REMOVED_CERTIFICATES_MAX && features >= EXACT_FEATURES && self.is_legacy_on() {
+            return Err(ChangeError::TooManyRemoved);
+        }
         match change {
             AccessChange::Nothing
             | AccessChange::NoteDeletion
@@ -181,9 +197,26 @@ impl AccessTable {
         }
     }
 
+    /// The certificate names that a change takes from their users.
+    pub fn certificates_lost_by(&self, change: &AccessChange) -> Vec<CertificateId> {
+        let (users, kept): (Vec<&str>, &[String]) = match change {
+            AccessChange::SetUser(user) => (vec![user.name()], &user.certificates),
+            AccessChange::DeleteUsers(names) => (names.iter().map(String::as_str).collect(), &[]),
+            _ => return Vec::new(),
+        };
+        let users = users.into_iter().filter_map(|name| self.user(name));
+        let names = users.flat_map(|user| &user.certificates);
+        let lost = names.filter(|name| !kept.contains(name));
+        lost.map(|name| CertificateId::of(name)).collect()
+    }
+
     /// Makes a checked change that is not only a record, and returns the rows to store.
-    pub(crate) fn change(&mut self, change: AccessChange, now: u64) -> Vec<Row> {
+    #[doc(hidden)]
+    pub fn change(&mut self, change: AccessChange, now: u64, features: u32) -> Vec<Row> {
         let mut rows = Vec::new();
+        if features >= EXACT_FEATURES {
+            self.update_removed_certificates(&change, &mut rows);
+        }
         match change {
             AccessChange::Nothing | AccessChange::NoteDeletion => {}
             AccessChange::SetUser(user) => rows.push(self.set_user(user)),
@@ -232,14 +265,37 @@ impl AccessTable {
         rows
     }
 
+    /// Beyond the limit `legacy` is off, so a name that is left out has no user either.
+    fn update_removed_certificates(&mut self, change: &AccessChange, rows: &mut Vec<Row>) {
+        if let AccessChange::SetUser(user) = change {
+            for id in user.certificates.iter().map(|name| CertificateId::of(name)) {
+                if self.removed_certificates.contains(&id) {
+                    Arc::make_mut(&mut self.removed_certificates).remove(&id);
+                    rows.push(removed_certificate_row(id, false));
+                }
+            }
+        }
+        let free_count = REMOVED_CERTIFICATES_MAX.saturating_sub(self.removed_certificates.len());
+        for id in self
+            .certificates_lost_by(change)
+            .into_iter()
+            .take(free_count)
+        {
+            Arc::make_mut(&mut self.removed_certificates).insert(id);
+            rows.push(removed_certificate_row(id, true));
+        }
+    }
+
     fn check_user(&self, user: &User) -> Result<(), ChangeError> {
         let id = self.user(user.name()).map(|known| known.id);
         let has_admin_certificate = user.certificates.iter().any(|name| name == "admin");
         let is_full_admin = || {
             user.is_on && !user.needs_no_password && has_admin_certificate && user.rights.are_all()
         };
-        let has_credential =
-            user.needs_no_password || !user.passwords.is_empty() || !user.certificates.is_empty();
+        let is_own = |name: &String| !self.is_removed_certificate(name);
+        let has_credential = user.needs_no_password
+            || !user.passwords.is_empty()
+            || user.certificates.iter().any(is_own);
         match id {
             Some(UserId::ADMIN) if !is_full_admin() => return Err(ChangeError::Admin),
             Some(UserId::LEGACY) if has_credential => return Err(ChangeError::Legacy),
@@ -265,6 +321,9 @@ impl AccessTable {
             self.user_last.0 += 1;
             self.user_last
         });
+        if user.id == UserId::LEGACY {
+            user.certificates.clear();
+        }
         let row = user_row(user.id, Some(&user));
         self.insert(user);
         row

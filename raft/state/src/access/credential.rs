@@ -44,7 +44,7 @@ pub enum Credential {
 
 /// The hash of a name in a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CertificateId(u64);
+pub struct CertificateId(pub(super) u64);
 
 impl CertificateId {
     /// The id of a name. The hash is not cryptographic: a port compares the names themselves.

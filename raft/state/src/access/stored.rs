@@ -1,11 +1,12 @@
 //! The rows of the access state, and the fields that its formats share.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_storage::{Direction, ReadView};
 
-use super::{AccessTable, Authority, Revocation, SerialId, User, UserId};
+use super::{AccessTable, Authority, CertificateId, Revocation, SerialId, User, UserId};
 use crate::model::{DecodeError, SliceReader};
 use crate::state::StateError;
 
@@ -15,6 +16,7 @@ pub(crate) const ACCESS: u8 = 0x08;
 /// The first byte of each value.
 pub(super) const VERSION: u8 = 1;
 
+/// With the id of a name after it, this is the row of a removed certificate name.
 const HEADER: u8 = 0;
 const USER: u8 = 1;
 const AUTHORITY: u8 = 2;
@@ -25,7 +27,7 @@ pub(super) const AUDIT_OF_DELETIONS: u8 = 5;
 /// A key, and its new value or `None` to delete it.
 pub(crate) type Row = (Bytes, Option<Bytes>);
 
-/// The rows of the users, with the header.
+/// The rows of the users, with the header and the removed certificate names.
 pub fn users_range() -> (Bytes, Bytes) {
     (key(HEADER, &[]), key(AUTHORITY, &[]))
 }
@@ -56,6 +58,11 @@ impl AccessTable {
         let mut reader = SliceReader::new(value, "access row");
         read_version(&mut reader)?;
         match key.get(1) {
+            Some(&HEADER) if key.len() > 2 => {
+                let id = key[2..].try_into().map_err(|_| reader.malformed())?;
+                let id = CertificateId(u64::from_be_bytes(id));
+                Arc::make_mut(&mut self.removed_certificates).insert(id);
+            }
             Some(&HEADER) => {
                 self.revision = reader.u64()?;
                 self.user_last = UserId(reader.u32()?);
@@ -89,6 +96,11 @@ impl AccessTable {
 pub(super) fn user_row(id: UserId, user: Option<&User>) -> Row {
     let value = user.map(|user| value(|out| user.encode_into(out)));
     (key(USER, &id.0.to_be_bytes()), value)
+}
+
+pub(super) fn removed_certificate_row(id: CertificateId, is_removed: bool) -> Row {
+    let value = is_removed.then(|| value(|_| ()));
+    (key(HEADER, &id.0.to_be_bytes()), value)
 }
 
 pub(super) fn authority_row(position: usize, authority: &Authority) -> Row {

@@ -1,12 +1,15 @@
 //! The users and trust decisions at one revision, indexed for the check of a request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{CertificateId, Credential, Trust, User, UserId};
 
 /// The most users. Each change copies the indexes, which then takes about a millisecond.
 pub const USERS_MAX: usize = 10_000;
+
+/// The most removed certificate names that are remembered. Their rows then have 110 KB.
+pub const REMOVED_CERTIFICATES_MAX: usize = 10_000;
 
 /// The access state without the audit records. The default is that of a new cluster: open.
 ///
@@ -18,6 +21,8 @@ pub const USERS_MAX: usize = 10_000;
 ///   Test: `a_change_from_an_older_table_or_against_an_invariant_is_not_made`.
 /// - The number of a user is never reused.
 ///   Test: `a_new_user_of_an_old_name_inherits_no_connection`.
+/// - A certificate name that its user has lost is not `legacy`.
+///   Test: `a_removed_certificate_name_has_no_user_until_it_is_given_again`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessTable {
     pub(super) revision: u64,
@@ -26,6 +31,8 @@ pub struct AccessTable {
     users: BTreeMap<UserId, Arc<User>>,
     by_name: BTreeMap<Arc<str>, UserId>,
     by_certificate: BTreeMap<CertificateId, UserId>,
+    /// The certificate names that a user had, and none has now.
+    pub(super) removed_certificates: Arc<BTreeSet<CertificateId>>,
     trust: Arc<Trust>,
 }
 
@@ -38,6 +45,7 @@ impl Default for AccessTable {
             users: BTreeMap::new(),
             by_name: BTreeMap::new(),
             by_certificate: BTreeMap::new(),
+            removed_certificates: Arc::default(),
             trust: Arc::default(),
         };
         for user in User::built_in() {
@@ -82,6 +90,16 @@ impl AccessTable {
             .filter(|user| user.certificates.iter().any(|own| own == name))
     }
 
+    /// Whether a user had this certificate name, and none has it now.
+    pub fn is_removed_certificate(&self, name: &str) -> bool {
+        self.removed_certificates.contains(&CertificateId::of(name))
+    }
+
+    /// Whether `legacy` admits the client certificates of the cluster that no user has ever named.
+    pub fn is_legacy_on(&self) -> bool {
+        self.open_users().any(|user| user.id == UserId::LEGACY)
+    }
+
     /// The user of a credential; `None` if it is off or the credential is no longer valid.
     #[inline]
     pub fn user_of(&self, credential: &Credential) -> Option<&Arc<User>> {
@@ -102,9 +120,10 @@ impl AccessTable {
                 name,
                 is_of_cluster,
                 ..
-            } => self
-                .holder_of(*name)
-                .or_else(|| self.users.get(&UserId::LEGACY).filter(|_| *is_of_cluster)),
+            } => self.holder_of(*name).or_else(|| {
+                let is_legacy = *is_of_cluster && !self.removed_certificates.contains(name);
+                self.users.get(&UserId::LEGACY).filter(|_| is_legacy)
+            }),
         };
         user.filter(|user| user.is_on)
     }
@@ -146,6 +165,7 @@ impl AccessTable {
 mod tests {
     use super::*;
     use crate::access::{AccessChange, ChangeError};
+    use crate::features::EXACT_FEATURES;
 
     #[test]
     fn no_change_removes_a_built_in_user_or_weakens_admin() {
@@ -153,14 +173,14 @@ mod tests {
         for name in ["default", "admin", "legacy"] {
             let removal = AccessChange::DeleteUsers(vec![name.into()]);
             assert_eq!(
-                table.check(&removal, 0),
+                table.check(&removal, 0, EXACT_FEATURES),
                 Err(ChangeError::BuiltIn(name.into()))
             );
         }
         let check = |change: fn(&mut User)| {
             let mut admin = User::clone(table.user("admin").unwrap());
             change(&mut admin);
-            table.check(&AccessChange::SetUser(admin), 0)
+            table.check(&AccessChange::SetUser(admin), 0, EXACT_FEATURES)
         };
         assert_eq!(check(|_| ()), Ok(()));
         let refused = Err(ChangeError::Admin);
@@ -170,6 +190,27 @@ mod tests {
             check(|admin| admin.rights = User::new("admin").rights),
             refused
         );
+    }
+
+    #[test]
+    fn a_full_list_of_removed_names_refuses_a_removal_only_while_legacy_is_on() {
+        let ids = (0..).map(CertificateId).take(REMOVED_CERTIFICATES_MAX);
+        let mut table = AccessTable {
+            removed_certificates: Arc::new(ids.collect()),
+            ..AccessTable::default()
+        };
+        let user = User {
+            certificates: vec!["app".to_owned()],
+            ..User::new("app")
+        };
+        table.change(AccessChange::SetUser(user), 0, EXACT_FEATURES);
+        let removal = AccessChange::DeleteUsers(vec!["app".into()]);
+        let refused = Err(ChangeError::TooManyRemoved);
+        assert_eq!(table.check(&removal, 0, EXACT_FEATURES), refused);
+        table.change(AccessChange::Enable, 0, EXACT_FEATURES);
+        assert_eq!(table.check(&removal, 0, EXACT_FEATURES), Ok(()));
+        table.change(removal, 0, EXACT_FEATURES);
+        assert_eq!(table.removed_certificates.len(), REMOVED_CERTIFICATES_MAX);
     }
 
     #[test]

@@ -362,11 +362,15 @@ impl ReferenceModel {
         {
             return CommandReply::of(ReplyStatus::ConditionFalse);
         }
-        if self.access.check(&command.change, now).is_err() {
+        if self
+            .access
+            .check(&command.change, now, self.features)
+            .is_err()
+        {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
         if !command.change.is_audit_only() {
-            self.access.change(command.change, now);
+            self.access.change(command.change, now, self.features);
         }
         CommandReply::done(revision)
     }

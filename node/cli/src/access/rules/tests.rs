@@ -43,7 +43,12 @@ fn each_role_replaces_the_rights_with_its_own() {
         assert_eq!(allowed.collect::<Vec<_>>(), expected, "{role:?}");
         let writes = rights.allow_all_keys(KeyAccess::Write);
         assert_eq!(writes, expected.contains(&Set), "{role:?}");
-        assert!(rights.scope_rules().is_empty() && rights.check_named_database(1).is_ok());
+        assert_eq!(
+            rights.allow_channel(b"c"),
+            expected.contains(&Get),
+            "{role:?}"
+        );
+        assert!(rights.allow_all_databases() && rights.check_named_database(1).is_ok());
     }
 }
 
@@ -106,6 +111,24 @@ fn channels_and_databases_replace_the_former_ones() {
     let expected = ["resetchannels", "&a:*", "&b", "db=0,2"];
     assert_eq!(rights(&limited(Role::Write)).scope_rules(), expected);
     assert!(limited(Role::Backup).rules().is_err());
+}
+
+#[test]
+fn a_limit_on_keys_also_limits_the_channels() {
+    let limited = |prefixes: &[&str], channels: &[&str]| {
+        rights(&RightsArgs {
+            prefixes: prefixes.iter().map(OsString::from).collect(),
+            keys: vec!["k".into()],
+            channels: channels.iter().copied().map(str::to_owned).collect(),
+            ..of_roles(&[Role::Write])
+        })
+    };
+    let rules = |prefixes, channels| limited(prefixes, channels).channel_rules().unwrap();
+    assert_eq!(rules(&["a:", "b c", "d"], &[]), ["&a:*", "&d*"]);
+    assert_eq!(rules(&["a:"], &["news"]), ["&news"]);
+    assert_eq!(rules(&[], &[]).len(), 0);
+    let special = limited(&[r"*?[a]\"], &[]);
+    assert!(special.allow_channel(br"*?[a]\1") && !special.allow_channel(br"xya\1"));
 }
 
 proptest! {

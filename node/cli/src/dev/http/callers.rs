@@ -73,14 +73,14 @@ impl Callers {
         }
     }
 
-    /// Basic credentials, or else those of a session. A session that has ended counts as none.
-    pub(super) fn identify(&self, headers: &HeaderMap) -> Identity {
+    /// Basic credentials, or else those of a session. `None` if that has ended.
+    pub(super) fn identify(&self, headers: &HeaderMap) -> Option<Identity> {
         let header = headers.get(AUTHORIZATION);
         if header.is_some_and(|header| basic_login(header.as_bytes()).is_some()) {
-            return Identity {
+            return Some(Identity {
                 authorization: header.cloned(),
                 session: None,
-            };
+            });
         }
         let found = cookies(headers, &self.cookie_name).find_map(|token| {
             Some(Identity {
@@ -88,7 +88,15 @@ impl Callers {
                 session: Some(token.to_vec()),
             })
         });
-        found.unwrap_or_default()
+        let has_no_cookie = cookies(headers, &self.cookie_name).all(<[u8]>::is_empty);
+        found.or_else(|| has_no_cookie.then(Identity::default))
+    }
+
+    /// As on a node, the client of a session that has ended does not continue as `default`.
+    pub(super) fn refuse_ended_session(&self) -> Response {
+        let cookie = cookie(&self.cookie_name, "", 0, false);
+        let error = ApiError::refused(&AccessRefusal::NoLogin, "");
+        ([(SET_COOKIE, cookie)], error).into_response()
     }
 
     pub(super) async fn log_in(&self, request: &Guarded) -> Answer {
@@ -101,11 +109,11 @@ impl Callers {
             session: None,
         };
         let (mut fields, mut caller) = self.query(&identity.request(), &identity).await?;
-        // An open cluster ignores Basic credentials that name no user.
+        // A name with a colon would end there, and log in as another user.
         if caller["user"] != *user {
             return Err(ApiError::refused(&AccessRefusal::WrongLogin, ""));
         }
-        self.end_session(&self.identify(&request.head.headers));
+        self.end_session(&self.identify(&request.head.headers).unwrap_or_default());
         caller["session"] = true.into();
         fields.insert("caller".to_owned(), caller);
         let now = self.clock.monotonic();

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use kelp_seams::{ColdSort, Monotonic};
 use serde::Serialize;
+use serde_json::{Map, Value};
 
+use super::VisibleKeys;
 use super::caller::Caller;
 use crate::base::lock::lock;
 
@@ -25,7 +27,7 @@ const KEY_BYTES_MAX: usize = 32;
 
 /// The beginning of a key, small enough to go with each request.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct KeyStart {
+pub(crate) struct KeyStart {
     length: u8,
     bytes: [u8; KEY_BYTES_MAX],
 }
@@ -41,7 +43,7 @@ impl KeyStart {
     }
 
     /// Whether a start with these bytes cannot be that of a longer key.
-    pub fn is_whole(start: &[u8]) -> bool {
+    pub(super) fn is_whole(start: &[u8]) -> bool {
         start.len() < KEY_BYTES_MAX
     }
 
@@ -151,6 +153,17 @@ impl SlowLog {
     }
 }
 
+/// Empties the keys that are not visible in the report of any node.
+pub(crate) fn hide_slow_keys(report: &str, visible: &VisibleKeys) -> serde_json::Result<String> {
+    let mut requests: Vec<Map<String, Value>> = serde_json::from_str(report)?;
+    for key in requests.iter_mut().filter_map(|own| own.get_mut("key")) {
+        if !key.as_str().is_some_and(|key| visible.has_escaped(key)) {
+            *key = "".into();
+        }
+    }
+    serde_json::to_string(&requests)
+}
+
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
@@ -186,7 +199,7 @@ mod tests {
             log.note(request(&format!("k\n{number}"), SLOW), ended);
         }
         let entries = log.to_json(now + Duration::from_secs(1));
-        let entries: Vec<serde_json::Value> = serde_json::from_str(&entries).unwrap();
+        let entries: Vec<Value> = serde_json::from_str(&entries).unwrap();
         assert_eq!(entries.len(), COUNT_MAX + 1);
         assert_eq!(entries[0]["key"], format!("k\\n{COUNT_MAX}"));
         assert_eq!(entries[0]["client"], "10.0.0.4:5000");

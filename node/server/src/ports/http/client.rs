@@ -82,12 +82,11 @@ impl Client {
     }
 }
 
-/// Logs in with the request's Basic credentials, if it has any. An open cluster ignores those that
-/// name no user, as release 0.1.0 did: a scrape job may send the same ones to all its targets.
+/// Logs in with the request's Basic credentials, if it has any. An open cluster also refuses those
+/// that name no user, or the client of a removed user would have all rights.
 pub async fn log_in(gate: &mut AccessGate, headers: &HeaderMap) -> Result<(), AccessRefusal> {
     let header = headers.get(AUTHORIZATION);
     match header.and_then(|header| basic_login(header.as_bytes())) {
-        Some(login) if gate.is_open_without(login.as_ref().map_or(&[], |(name, _)| name)) => Ok(()),
         Some(login) => {
             let (name, password) = login?;
             gate.settle(|gate| gate.log_in(&name, &password)).await

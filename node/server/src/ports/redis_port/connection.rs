@@ -20,6 +20,7 @@ use super::execute::Call;
 use super::listener::{PortMode, ServerKind};
 use super::node::NodeCall;
 use super::node::clients::{Addresses, Client, Interrupt};
+use super::node::sentinel::check_rights;
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
 use super::pops::PutBacks;
@@ -129,6 +130,13 @@ impl Connection {
             passed,
             is_numbered: self.numbers.is_some(),
         }
+    }
+
+    /// Checks the rights for a command that has waited since its first check.
+    pub(super) fn check_again(&self, command: &Command, arguments: &[Bytes]) -> Result<()> {
+        let (database, is_sentinel) = (self.database, self.is_sentinel());
+        self.login
+            .check_again(|rights| check_rights(rights, database, command, arguments, is_sentinel))
     }
 
     pub(super) fn is_cluster(&self) -> bool {

@@ -19,15 +19,16 @@ use kelp_raft::SyncMode;
 use kelp_redis::Reply;
 use kelp_redis::arguments::integer;
 use kelp_redis::command::Command;
-use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand};
+use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand, SlowCommand};
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
 use super::peers::{ask_all, bytes_of, sum};
 use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::connections::VisibleKeys;
 use crate::ports::failure::{Failure, Result};
-use acl::{acl, check_killed_user};
+use acl::{acl, check_killed_user, rights_of};
 use clients::Client;
 use cluster::describe::with_cluster_mode;
 use info::counts::reset_counters;
@@ -61,6 +62,15 @@ impl NodeCall {
             &self.arguments,
         )
         .await
+    }
+
+    /// Like the others, it runs when its turn in a transaction has come.
+    pub(super) fn slow(self, command: SlowCommand) -> impl Future<Output = Result<Reply>> {
+        futures_util::future::lazy(move |_| {
+            let visible = VisibleKeys::of(&*rights_of(&self.context, self.actor.credential)?);
+            let (log, rest) = (&self.context.slow_commands, self.after_subcommand());
+            log.answer(command, rest, &visible)
+        })
     }
 
     pub(super) async fn server(self, command: ServerCommand) -> Result<Reply> {
@@ -123,7 +133,12 @@ impl NodeCall {
         if is_kill {
             check_killed_user(&self.context, rest)?;
         }
-        let answers = ask_all(&self.context, client.id, &self.arguments).await?;
+        let mut answers = ask_all(&self.context, client.id, &self.arguments).await?;
+        if matches!(command, AllNodesCommand::Channels(_)) {
+            // The name of a channel can hold a key, as that of a keyspace notification does.
+            let rights = rights_of(&self.context, self.actor.credential)?;
+            answers.retain(|name| bytes_of(name).is_some_and(|name| rights.allow_channel(&name)));
+        }
         if is_kill || command == AllNodesCommand::ClientPause {
             let (by, command) = (&self.by, self.command.name);
             tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");

@@ -14,7 +14,7 @@ use kelp_redis::arguments::{integer, is};
 use kelp_redis::route::SlowCommand;
 
 use crate::base::lock::lock;
-use crate::ports::connections::KeyStart;
+use crate::ports::connections::{KeyStart, VisibleKeys};
 use crate::ports::failure::{Failure, Result};
 
 /// The limits of a kept command, as in Redis.
@@ -38,20 +38,18 @@ struct State {
     worst_millis: u64,
 }
 
-/// A slow command.
+/// A slow command. It shares no memory with the connection's input.
 pub(super) struct SlowEntry {
     pub(super) unix_seconds: u64,
     pub(super) took: Duration,
-    pub(super) words: Words,
+    /// Its name in the table.
+    pub(super) name: &'static str,
+    /// Empty if it has none.
+    pub(super) key: KeyStart,
+    /// The whole command, if it was observed.
+    pub(super) words: Option<Shortened>,
     pub(super) address: SocketAddr,
     pub(super) client_name: String,
-}
-
-/// What is known of a slow command. It shares no memory with the connection's input.
-pub(super) enum Words {
-    /// Its name in the table, and the start of its key if it has one.
-    Start(&'static str, KeyStart),
-    All(Shortened),
 }
 
 /// A bounded copy of a command.
@@ -87,7 +85,12 @@ impl SlowCommands {
         }
     }
 
-    pub(super) fn answer(&self, command: SlowCommand, arguments: &[Bytes]) -> Result<Reply> {
+    pub(super) fn answer(
+        &self,
+        command: SlowCommand,
+        arguments: &[Bytes],
+        visible: &VisibleKeys,
+    ) -> Result<Reply> {
         let State {
             entries,
             spikes,
@@ -109,7 +112,7 @@ impl SlowCommands {
                     entries
                         .iter()
                         .take(usize::try_from(count).unwrap_or(usize::MAX))
-                        .map(|(id, entry)| entry.reply(*id))
+                        .map(|(id, entry)| entry.reply(*id, visible))
                         .collect(),
                 )
             }
@@ -152,14 +155,16 @@ impl SlowCommands {
 }
 
 impl SlowEntry {
-    fn reply(&self, id: u64) -> Reply {
+    /// Any argument may be a key or a value, so only a reader of all keys gets them.
+    fn reply(&self, id: u64, visible: &VisibleKeys) -> Reply {
         let words = match &self.words {
-            Words::Start(name, key) => {
-                let key = Some(key.as_bytes()).filter(|key| !key.is_empty());
-                let name = name.split('|').map(Bytes::from);
+            Some(command) if visible.has_all() => command.words(),
+            _ => {
+                let key = Some(self.key.as_bytes());
+                let key = key.filter(|key| !key.is_empty() && visible.has(key));
+                let name = self.name.split('|').map(Bytes::from);
                 name.chain(key.map(Bytes::copy_from_slice)).collect()
             }
-            Words::All(command) => command.words(),
         };
         Reply::Array(vec![
             Reply::count(id),

@@ -16,6 +16,7 @@ use super::Services;
 use super::members::Answer;
 use super::shards;
 use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit, audit_page_in_time};
+use crate::ports::connections::VisibleKeys;
 
 pub use super::shards::{
     CHECK_TIME_MAX, DatabaseSize, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit,
@@ -158,7 +159,12 @@ async fn execute(
         }
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, &check).await?;
-            json(&audit_page_in_time(&port.replica.raft, &*port.executor, first, last_count).await?)
+            let (raft, executor) = (&port.replica.raft, &*port.executor);
+            let mut page = audit_page_in_time(raft, executor, first, last_count).await?;
+            if !VisibleKeys::of(&*access.rights_of(actor)?).has_all() {
+                page.iter_mut().for_each(AuditEntry::hide_keys);
+            }
+            json(&page)
         }
     })
 }

@@ -99,3 +99,29 @@ fn no_password_is_shown_to_other_clients() {
     assert!(shown.contains("\"SETUSER\" \"(redacted)\""), "{shown}");
     assert!(!shown.contains("hunter2"), "{shown}");
 }
+
+#[test]
+fn reports_name_only_the_keys_and_channels_that_their_reader_may_read() {
+    let (cluster, mut admin) = closed();
+    let mut refused = user(&mut admin, &cluster, "u", "+@all");
+    let mut limited = user(&mut admin, &cluster, "l", "+@all +@admin ~a:* &a:*");
+    admin.check("CONFIG SET slowlog-log-slower-than 0", "OK");
+    admin.check("MSET a:1 v b:secret v; SET b:secret secret", "OK; OK");
+    for command in [
+        "GET a:2",
+        "GET b:secret",
+        "PUBLISH a:3 m",
+        "PUBLISH secret m",
+    ] {
+        refused.check_start(command, "-NOPERM");
+    }
+    for (report, own) in [
+        ("SLOWLOG GET -1", ["a:1", "a:2"]),
+        ("ACL LOG", ["a:2", "a:3"]),
+    ] {
+        admin.check_part(report, "secret");
+        let shown = limited.ask(report);
+        assert!(own.iter().all(|name| shown.contains(name)), "{shown}");
+        assert!(!shown.contains("secret"), "{shown}");
+    }
+}

@@ -201,7 +201,7 @@ fn check(admin: &mut Wire, user: &mut LoggedIn, words: &[&str], is_allowed: bool
 fn each_command_needs_its_right() {
     let (cluster, mut admin) = closed();
     for (name, rule, granted) in RIGHTS {
-        let wire = user(&mut admin, &cluster, name, &format!("~* {rule}"));
+        let wire = user(&mut admin, &cluster, name, &format!("~* &* {rule}"));
         let mut user = LoggedIn { name, wire };
         for (right, _, words) in rows() {
             let is_allowed = granted.split(' ').any(|granted| granted == right);
@@ -243,7 +243,7 @@ fn a_dry_run_knows_the_rights_that_a_command_checks_when_it_runs() {
 fn each_command_needs_its_access_to_each_key() {
     let (cluster, mut admin) = closed();
     let mut open = |name: &'static str, keys: &str| {
-        let rules = format!("+@all +@admin {keys}");
+        let rules = format!("+@all +@admin &* {keys}");
         let wire = user(&mut admin, &cluster, name, &rules);
         LoggedIn { name, wire }
     };

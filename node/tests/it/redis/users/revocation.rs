@@ -35,6 +35,10 @@ fn a_certificate_is_legacy_as_before_but_not_by_losing_its_user() {
     app.check("ACL WHOAMI", "app");
     old.check("ACL DELUSER app", ":1");
     assert_eq!(app.next(), None);
+    let mut again = cluster.certified_wire(0, "app");
+    again.check_start("GET k", "-NOAUTH");
+    old.check("ACL SETUSER legacy cert=app", "OK");
+    again.check("ACL WHOAMI", "legacy");
     // It is not part of the logged request, where it would be refused.
     old.check("MULTI; SET k v; ACL HELP", "OK; QUEUED; QUEUED");
     old.check_part("EXEC", "SETUSER");

@@ -33,6 +33,11 @@ impl Rights {
         self.scope.channel_rules()
     }
 
+    /// Whether a rule matches this channel.
+    pub fn allow_channel(&self, channel: &[u8]) -> bool {
+        self.scope.allow_channel(channel, &mut { CHECK_STEPS_MAX })
+    }
+
     /// The rule about databases; `None` for a user who has all.
     pub fn database_rule(&self) -> Option<String> {
         self.scope.database_rule()
@@ -80,6 +85,7 @@ impl Rights {
     pub fn surely_allow_in(&self, database: u8, spec: &Spec, first_argument: &[u8]) -> bool {
         self.surely_allow(spec, first_argument)
             && (self.scope.is_all()
+                || (self.allow_all_databases() && !spec.has(Flag::PubSub))
                 || (spec.group == "string" && self.check_database(database).is_ok()))
     }
 

@@ -98,7 +98,7 @@ impl Execution<'_> {
         {
             return CommandReply::of(ReplyStatus::ConditionFalse);
         }
-        if table.check(&command.change, now).is_err() {
+        if table.check(&command.change, now, self.features).is_err() {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
         let kind = match command.change {
@@ -109,7 +109,8 @@ impl Execution<'_> {
         if !command.change.is_audit_only() {
             self.access.caller = None;
             self.note_shared_change(SharedTable::Access);
-            for (key, value) in Arc::make_mut(&mut self.access.table).change(command.change, now) {
+            let table = Arc::make_mut(&mut self.access.table);
+            for (key, value) in table.change(command.change, now, self.features) {
                 match value {
                     Some(value) => self.batch.put(key, value),
                     None => self.batch.delete(key),

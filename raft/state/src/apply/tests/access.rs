@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::access::*;
+use crate::features::EXACT_FEATURES;
 use crate::testing::golden;
 
 const APP: Credential = Credential::Password {
@@ -190,6 +191,56 @@ fn a_new_user_of_an_old_name_inherits_no_connection() {
     cluster.change(AccessChange::DeleteUsers(vec!["app".into()]));
     cluster.change(set_user("app", "+@all ~*"));
     cluster.check(APP, &put(b"a", b"1"), ReplyStatus::Forbidden);
+}
+
+#[test]
+fn a_removed_certificate_name_has_no_user_until_it_is_given_again() {
+    let (app, write) = (certificate("app", 1, true), put(b"b", b"1"));
+    let without_certificate = AccessChange::SetUser(User {
+        certificates: Vec::new(),
+        ..user("app", "+@all ~a*")
+    });
+    let of_legacy = AccessChange::SetUser(User {
+        certificates: vec!["app".to_owned()],
+        ..User::clone(AccessTable::default().user("legacy").unwrap())
+    });
+    for (removal, grant) in [
+        (AccessChange::DeleteUsers(vec!["app".into()]), of_legacy),
+        (without_certificate, set_user("app", "+@all ~b*")),
+    ] {
+        // An older binary executes the same entries.
+        let mut older = Cluster::with_app();
+        older.change(removal.clone());
+        older.check(app, &write, ReplyStatus::Ok);
+
+        let mut cluster = Cluster::at(EXACT_FEATURES);
+        cluster.change(set_user("app", "+@all ~a*"));
+        for change in [removal, AccessChange::Enable, AccessChange::Disable] {
+            assert_eq!(cluster.change(change), ReplyStatus::Ok);
+            cluster.check(app, &write, ReplyStatus::Forbidden);
+        }
+        cluster.check(certificate("other", 2, true), &write, ReplyStatus::Ok);
+        assert_eq!(cluster.change(grant), ReplyStatus::Ok);
+        cluster.check(app, &write, ReplyStatus::Ok);
+        let table = cluster.replica.applier.access();
+        assert!(!table.is_removed_certificate("app"));
+        assert_eq!(table.user("legacy").unwrap().certificates.len(), 0);
+    }
+}
+
+#[test]
+fn a_removed_certificate_name_has_its_golden_row() {
+    let mut cluster = Cluster::at(EXACT_FEATURES);
+    cluster.change(set_user("app", ""));
+    cluster.change(AccessChange::DeleteUsers(vec!["app".into()]));
+    let (first, end) = users_range();
+    let mut text = String::new();
+    for (key, value) in &cluster.replica.dump() {
+        if (&first..&end).contains(&key) {
+            writeln!(text, "{key:x} {value:x}").unwrap();
+        }
+    }
+    golden::check_text("state_removed_certificate.txt", &text);
 }
 
 #[test]

@@ -12,13 +12,13 @@ use super::request::deadline_of;
 use super::{Job, Refusal, RequestMark};
 use crate::access::{AccessError, Actor};
 use crate::observe::logs::AUDIT_TARGET;
-use crate::observe::reports::ReportRequest;
+use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::ports::client_port::answer;
-use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::connections::{PortContext, VisibleKeys, hide_slow_keys};
 use crate::ports::services::Services;
 use crate::ports::services::administration::{self, AccessRequest, answer_of};
 use crate::ports::services::backup::{PIECE_BYTES_MAX, Wanted, check_backup};
@@ -46,10 +46,15 @@ pub(super) fn change_members(
         None => {}
     }
     let (json, deadline) = (Bytes::copy_from_slice(json), deadline_of(deadline));
-    if ReportRequest::decode(&json).is_some() {
+    if let Some(ReportRequest { report, .. }) = ReportRequest::decode(&json) {
         mark.waits = true;
-        let work = async move { served(services.members.serve(json, deadline).await) };
-        return Ok(job(mark, work));
+        return Ok(job(mark, async move {
+            let answer = services.members.serve(json, deadline).await;
+            if (report, answer.status) == (ReportKind::SlowLog, Status::Ok) {
+                return slow_log_for(&services.port, actor, &answer.text);
+            }
+            served(answer)
+        }));
     }
     let change = match ChangeRequest::decode(&json) {
         Ok(request) => serde_json::to_string(&request.change).unwrap_or_default(),
@@ -75,6 +80,19 @@ pub(super) fn change_members(
         );
         served(answer)
     }))
+}
+
+/// The slow requests of a node as `actor` may see them.
+pub(super) fn slow_log_for(port: &PortContext, actor: Actor, report: &str) -> Served {
+    let rights = match port.access.rights_of(actor) {
+        Ok(rights) => rights,
+        Err(refusal) => return served(answer_of(&port.access, actor, refusal.into())),
+    };
+    let shown = hide_slow_keys(report, &VisibleKeys::of(&rights));
+    shown.map(Bytes::from).map_err(|_| {
+        let text = "the node's list of slow requests is not understood";
+        (Status::Refused, text.to_owned())
+    })
 }
 
 pub(super) fn backup(

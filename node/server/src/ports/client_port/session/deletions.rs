@@ -1,10 +1,9 @@
 //! Audit logging of bulk deletes.
 
-use kelp_redis::arguments::shown;
 use kelp_wire::{Operation, Operations};
 
 use super::RequestMark;
-use crate::access::AccessGate;
+use crate::access::{AccessGate, describe_range_deletion};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::admission::KEYS_MANY;
 use crate::ports::connections::PortContext;
@@ -40,12 +39,12 @@ impl DeletionAudit<'_> {
         }
         let mut steps = operations.iter().flat_map(Operations::iter);
         let range = steps.find_map(|step| match step {
-            Operation::DeleteRange { start, end } => Some((shown(start), shown(end))),
+            Operation::DeleteRange { start, end } => Some((start, end)),
             _ => None,
         });
         let what = range.map_or_else(
             || format!("delete {KEYS_MANY} or more keys"),
-            |(start, end)| format!("delete the range from '{start}' to '{end}'"),
+            |(start, end)| describe_range_deletion(start, end),
         );
         self.note_bulk_delete(mark, &format!("{what} in database {database}"))
     }

@@ -291,7 +291,7 @@ impl Session {
             Request::Backup { step, deadline } => self.backup(mark, step, deadline),
             Request::Status => self.report(mark, ReportKind::Status),
             Request::Metrics => self.report(mark, ReportKind::Metrics),
-            Request::SlowLog => self.report(mark, ReportKind::SlowLog),
+            Request::SlowLog => self.slow_log(mark),
             Request::Hello(_) => {}
         }
     }
@@ -321,6 +321,14 @@ impl Session {
     fn report(&mut self, mark: RequestMark, kind: ReportKind) {
         let report = self.port.reports.report(kind);
         self.replies.answer(mark, report.as_bytes());
+    }
+
+    fn slow_log(&mut self, mark: RequestMark) {
+        let report = self.port.reports.report(ReportKind::SlowLog);
+        match administration::slow_log_for(&self.port, self.gate.actor(), &report) {
+            Ok(report) => self.replies.answer(mark, &report),
+            Err((status, text)) => self.replies.refuse(mark, status, &text),
+        }
     }
 
     fn watch(&mut self, mut mark: RequestMark, watch: &Watch<'_>) {

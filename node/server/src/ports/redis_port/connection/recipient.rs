@@ -18,7 +18,7 @@ use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::node::clients::{Client, Delivery};
 use crate::ports::redis_port::node::parameters::Local;
-use crate::ports::redis_port::node::sentinel::EVENT_CHANNELS;
+use crate::ports::redis_port::node::sentinel::{EVENT_CHANNELS, check_rights};
 use crate::ports::redis_port::state::{Subscribed, Tracking, TrackingOptions};
 use crate::ports::redis_port::subscriptions::Subscriptions;
 
@@ -86,7 +86,9 @@ impl Recipient {
         let mut commands = self.subscribed.commands().chain(others);
         let check = |rights: &Rights| {
             commands.try_for_each(|arguments| match Command::resolve(&arguments) {
-                Ok(command) => rights.check_in(database, command, &arguments),
+                Ok(command) => {
+                    check_rights(rights, database, command, &arguments, self.is_sentinel)
+                }
                 Err(_) => unreachable!("the connection has run this command"),
             })
         };

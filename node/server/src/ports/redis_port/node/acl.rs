@@ -12,6 +12,7 @@ use kelp_redis::table::{self, Flag, Spec};
 use kelp_redis::{DATABASE_COUNT, Reply};
 
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
+use crate::ports::connections::VisibleKeys;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::access_failure;
@@ -59,7 +60,7 @@ pub(crate) async fn acl(
         AclCommand::Help => table::find(b"acl").map_or(Reply::Null, table::help_of),
         AclCommand::Categories => categories(rest.first())?,
         AclCommand::GeneratePassword => generate_password(context, rest.first())?,
-        AclCommand::Log => logged_refusals(context, rest.first())?,
+        AclCommand::Log => logged_refusals(context, actor, rest.first())?,
         AclCommand::SetUser => set_user(context, actor, &rest[0], &rest[1..]).await?,
         AclCommand::DeleteUser => {
             let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
@@ -154,7 +155,7 @@ fn generate_password(context: &RedisContext, bits: Option<&Bytes>) -> Result<Rep
     Ok(Reply::bulk(digits.collect::<Vec<_>>()))
 }
 
-fn logged_refusals(context: &RedisContext, option: Option<&Bytes>) -> Result<Reply> {
+fn logged_refusals(context: &RedisContext, actor: Actor, option: Option<&Bytes>) -> Result<Reply> {
     let log = context.port.access.refusals();
     let count = match option {
         None => LOG_COUNT,
@@ -165,9 +166,19 @@ fn logged_refusals(context: &RedisContext, option: Option<&Bytes>) -> Result<Rep
         Some(count) => usize::try_from(integer(count)?).unwrap_or(0),
     };
     let (entries, now) = (log.newest(count), context.port.clock.wall().get());
-    let entries = entries
-        .into_iter()
-        .map(|entry| describe_refusal(entry, now));
+    let rights = rights_of(context, actor.credential)?;
+    let visible = VisibleKeys::of(&rights);
+    let entries = entries.into_iter().map(|mut entry| {
+        let is_shown = match entry.reason {
+            "key" => entry.object == "*" || visible.has(entry.object.as_bytes()),
+            "channel" => rights.allow_channel(entry.object.as_bytes()),
+            _ => true,
+        };
+        if !is_shown {
+            entry.object = "(redacted)".into();
+        }
+        describe_refusal(entry, now)
+    });
     Ok(Reply::Array(entries.collect()))
 }
 

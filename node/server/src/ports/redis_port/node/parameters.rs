@@ -274,6 +274,7 @@ fn check_parameters(context: &RedisContext, pairs: &[Bytes]) -> Result<Update> {
 fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
     let raft = &context.replica().raft;
     let fixed = [
+        ("acl-pubsub-default", "resetchannels"),
         ("appendonly", "yes"),
         ("latency-tracking", "yes"),
         ("min-replicas-to-write", "0"),

@@ -24,7 +24,7 @@ use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::clients::{Client, Delivery, SharedMessage};
 use crate::ports::redis_port::node::parameters::{Local, SLOW_MICROS};
 use crate::ports::redis_port::slot_use::SlotUse;
-use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry, Words};
+use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry};
 use crate::ports::redis_port::state::ReplyOrder;
 
 /// Invariant: a command is in `observed` at most from its start until [`Recorder::note_if_slow`].
@@ -149,7 +149,9 @@ impl Recorder {
             let entry = SlowEntry {
                 unix_seconds: unix_seconds(),
                 took,
-                words: observed.map_or(Words::Start(command.name, mark.key), Words::All),
+                name: command.name,
+                key: mark.key,
+                words: observed,
                 address: caller.address(),
                 client_name: client.details().name.clone(),
             };

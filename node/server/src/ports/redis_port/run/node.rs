@@ -162,10 +162,7 @@ impl NodeCommands {
             }
             NodeCommand::Changes => unreachable!("it blocks, and no transaction queues it"),
             NodeCommand::Slow(slow) => {
-                // Like the others, it runs when its turn in a transaction has come.
-                let context = Arc::clone(&parts.context);
-                let answer = async move { context.slow_commands.answer(slow, &arguments[2..]) };
-                return encoded(answer, version);
+                return encoded(call(arguments).slow(slow), version);
             }
             NodeCommand::Client(client) => {
                 connection.client_command(&mut parts.replies, mark, client, &arguments[2..])
@@ -297,10 +294,7 @@ fn change_password(
 /// Checks the rights again, because the command has waited. An allowed one leaves its audit record.
 fn admit_node_command(parts: &Parts, command: &Command, arguments: &[Bytes]) -> Result<()> {
     if !command.has(Flag::NoAuth) {
-        parts
-            .connection
-            .login
-            .check_again(|own| own.check_in(parts.connection.database, command, arguments))?;
+        parts.connection.check_again(command, arguments)?;
     }
     audit_node_command(&parts.context, &parts.connection.login, command, arguments);
     let count_max = command.arity.unsigned_abs() + 1;

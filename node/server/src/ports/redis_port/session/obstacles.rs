@@ -16,6 +16,7 @@ use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Input;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::cluster::topology::served_slots;
+use crate::ports::redis_port::node::sentinel::check_rights;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::{Obstacle, Passed, counts_as_write};
 use crate::ports::redis_port::run::Runners;
@@ -160,9 +161,9 @@ fn plan_again(parts: &mut Parts, mut mark: Mark, words: Vec<Bytes>, passed: Pass
         .selected()
         .unwrap_or(connection.database);
     if !command.has(Flag::NoAuth)
-        && let Err(failure) = connection
-            .login
-            .check_again(|own| own.check_in(database, command, &words))
+        && let Err(failure) = connection.login.check_again(|own| {
+            check_rights(own, database, command, &words, connection.is_sentinel())
+        })
     {
         return parts.reject(mark, failure);
     }

@@ -18,6 +18,7 @@ use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::runs_on_node;
 use crate::ports::redis_port::node::acl::is_default_open;
+use crate::ports::redis_port::node::sentinel::check_rights;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::state::Queued;
 
@@ -69,12 +70,10 @@ fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Re
         _ => {}
     }
     let (transaction, database) = (&parts.connection.transaction, parts.connection.database);
+    let is_sentinel = parts.connection.is_sentinel();
     let verdict = parts.connection.login.gate.decide(|rights| {
-        rights.check_in(
-            transaction.selected().unwrap_or(database),
-            command,
-            arguments,
-        )?;
+        let selected = transaction.selected().unwrap_or(database);
+        check_rights(rights, selected, command, arguments, is_sentinel)?;
         let mut checked = if transaction.is_open() {
             RightsCheck::Repeated
         } else {
@@ -86,7 +85,7 @@ fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Re
                 command, arguments, ..
             } in transaction.queued()
             {
-                rights.check_in(database, command, arguments)?;
+                check_rights(rights, database, command, arguments, is_sentinel)?;
                 database = command.selected_database(arguments).unwrap_or(database);
                 checked = checked.max(last_check(command));
             }

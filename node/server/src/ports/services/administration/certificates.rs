@@ -129,7 +129,21 @@ impl Session<'_> {
                 self.set(issuer, authority).await?;
             }
         }
-        Ok(())
+        self.check_all_trust().await
+    }
+
+    /// A member that lacks the change would refuse the peers of the new CA, and so never get it.
+    async fn check_all_trust(&self) -> Result<(), AccessError> {
+        let behind = self.access.nodes_behind(self.certificates.members()).await;
+        if behind.is_empty() {
+            return Ok(());
+        }
+        let nodes: Vec<_> = behind.iter().map(|node| format!("node {node}")).collect();
+        Err(AccessError::Unconfirmed(format!(
+            "the cluster trusts the CA, but {} may not know that yet; repeat this command until it \
+             succeeds, before a node gets a certificate of that CA",
+            nodes.join(", ")
+        )))
     }
 
     fn check_new(&self, issuer: &Issuer) -> Result<(), AccessError> {
@@ -182,9 +196,14 @@ impl Session<'_> {
         not_after: Option<u64>,
         force: bool,
     ) -> Result<(), AccessError> {
+        let serial: Bytes = pem::parse_serial(serial).map_err(invalid)?.into();
+        // Two CAs may have issued this number, so a second revocation must not end the first sooner.
+        let revoked = &self.snapshot.decisions.trust.revoked;
+        let earlier = revoked.get(&SerialId::of(&serial));
+        let earlier = earlier.map_or(0, |earlier| earlier.not_after);
         let revocation = Revocation {
-            serial: pem::parse_serial(serial).map_err(invalid)?.into(),
-            not_after: not_after.unwrap_or(u64::MAX),
+            serial,
+            not_after: not_after.unwrap_or(u64::MAX).max(earlier),
         };
         if !force {
             let mut decisions = self.snapshot.decisions.clone();

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use kelp_raft::shard::RuleChange;
 use kelp_raft::{Operation, ReplyStatus, Revision, SLOT_RULE_FEATURES};
-use kelp_redis::acl::{Action, Rights};
+use kelp_redis::acl::{Action, Denial, Rights};
 use serde::{Deserialize, Serialize};
 
 use super::report::{self, SlotRuleReport};
 use crate::access::{AccessError, Actor};
-use crate::ports::connections::PortContext;
+use crate::ports::connections::{PortContext, VisibleKeys};
 use crate::ports::services::Services;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -92,11 +92,16 @@ pub(crate) async fn execute(
     actor: Actor,
     request: ShardRequest,
 ) -> Result<SlotRuleReport, AccessError> {
-    // Findings show keys and clients, as the slow log does.
-    let shown = request.is_about_check().then_some(Action::SlowLog);
+    // Findings show clients as the slow log does, and are of no use without their keys.
+    let shows_findings = request.is_about_check();
     let check = |rights: &Rights| {
         rights.check(request.action())?;
-        shown.map_or(Ok(()), |action| rights.check(action))
+        if !shows_findings {
+            return Ok(());
+        }
+        rights.check(Action::SlowLog)?;
+        let reads_all = VisibleKeys::of(rights).has_all();
+        reads_all.then_some(()).ok_or(Denial::Range)
     };
     // This also brings the node up to date.
     let port = &services.port;
@@ -107,7 +112,7 @@ pub(crate) async fn execute(
         log(port, change).await?;
     }
     let mut report = report::gather(port, &services.members).await;
-    if shown.is_none() {
+    if !shows_findings {
         report.nodes.clear();
     }
     Ok(report)

@@ -4,9 +4,11 @@
 //! events for its own subscribers, and drops all other messages on these channels.
 
 use bytes::Bytes;
+use kelp_redis::acl::{MissingRight, Rights};
 use kelp_redis::arguments::shown;
 use kelp_redis::command::Command;
-use kelp_redis::route::{DirectCommand, Route};
+use kelp_redis::route::{DirectCommand, NodeCommand, Route};
+use kelp_redis::subscribers::Topic;
 use kelp_seams::Monotonic;
 
 use crate::ports::failure::Failure;
@@ -65,6 +67,27 @@ impl Switch<'_> {
 pub(crate) fn is_event_channel(channel: &[u8]) -> bool {
     matches!(channel.first(), Some(b'+' | b'-'))
         && EVENT_CHANNELS.iter().any(|own| own.as_bytes() == channel)
+}
+
+/// Like [`Rights::check_in`], but a subscription that can only receive events needs no rule about
+/// channels. Clients follow the events with the login of their application.
+pub(crate) fn check_rights(
+    rights: &Rights,
+    database: u8,
+    command: &Command,
+    arguments: &[Bytes],
+    is_sentinel_port: bool,
+) -> Result<(), MissingRight> {
+    match command.route {
+        Route::Node(NodeCommand::Subscribe(_)) if is_sentinel_port => {
+            Ok(rights.check_command(command, arguments)?)
+        }
+        Route::Node(NodeCommand::Subscribe(Topic::Channel)) => {
+            let others = arguments.iter().filter(|word| !is_event_channel(word));
+            rights.check_in(database, command, &others.cloned().collect::<Vec<_>>())
+        }
+        _ => rights.check_in(database, command, arguments),
+    }
 }
 
 /// The error for PUBLISH or SPUBLISH on such a channel. The arity was checked.
