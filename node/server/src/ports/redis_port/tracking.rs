@@ -19,7 +19,7 @@ use crate::observe::MemoryMetrics;
 use crate::ports::failure::{Failure, Result};
 
 /// The memory of a tracked key besides its name.
-const KEY_OVERHEAD_BYTES: usize = 128;
+const KEY_OVERHEAD_BYTES: usize = 192;
 
 #[derive(Default)]
 pub(super) struct TrackingTable {
@@ -28,12 +28,21 @@ pub(super) struct TrackingTable {
     prefixes: BTreeMap<u64, BTreeSet<Bytes>>,
     /// The clients with NOLOOP.
     no_loop: BTreeSet<u64>,
-    /// The sorted ids of each key's readers. Some may have stopped tracking.
-    keys: BTreeMap<Bytes, Vec<u64>>,
+    keys: BTreeMap<Bytes, Tracked>,
+    /// The same keys, by their last read.
+    by_read: BTreeMap<u64, Bytes>,
+    read_count: u64,
     item_count: usize,
     key_bytes: usize,
     /// Beyond its share, keys are invalidated without a change.
     pub(super) memory: Arc<MemoryMetrics>,
+}
+
+struct Tracked {
+    /// The sorted ids of its readers. Some may have stopped tracking.
+    readers: Vec<u64>,
+    /// Its place in `by_read`.
+    last_read: u64,
 }
 
 impl TrackingTable {
@@ -64,20 +73,22 @@ impl TrackingTable {
     }
 
     pub(super) fn remember(&mut self, client: u64, key: &[u8], count_max: u64) {
-        let readers = self.keys.entry(Bytes::copy_from_slice(key)).or_default();
-        if readers.is_empty() {
-            self.key_bytes += KEY_OVERHEAD_BYTES + key.len();
-        }
+        let (key, mut readers) = self.remove(key).map_or_else(
+            || (Bytes::copy_from_slice(key), Vec::new()),
+            |(key, own)| (key, own.readers),
+        );
         if let Err(at) = readers.binary_search(&client) {
             readers.insert(at, client);
-            self.item_count += 1;
         }
+        self.read_count += 1;
+        let last_read = self.read_count;
+        self.insert(key, Tracked { readers, last_read });
         self.trim(count_max);
     }
 
     /// Ends a client's registration of a key, and returns whether it had one.
     pub(super) fn forget(&mut self, client: u64, key: &[u8]) -> bool {
-        let Some(readers) = self.keys.get_mut(key) else {
+        let Some(Tracked { readers, .. }) = self.keys.get_mut(key) else {
             return false;
         };
         let Ok(at) = readers.binary_search(&client) else {
@@ -86,17 +97,17 @@ impl TrackingTable {
         readers.remove(at);
         self.item_count -= 1;
         if readers.is_empty() {
-            self.keys.remove(key);
-            self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
+            self.remove(key);
         }
         true
     }
 
-    /// Invalidates keys until the table is within its limits. A `count_max` of 0 is none.
+    /// Invalidates the keys that were read longest ago, until the table is within its limits. A
+    /// `count_max` of 0 is none.
     pub(super) fn trim(&mut self, count_max: u64) {
         while (self.bytes() > self.memory.plan.tracking
             || (1..self.keys.len() as u64).contains(&count_max))
-            && let Some(key) = self.keys.keys().next().cloned()
+            && let Some(key) = self.by_read.values().next().cloned()
         {
             self.invalidate(&key, Revision::ABSENT);
         }
@@ -158,15 +169,15 @@ impl TrackingTable {
             client.deliver(Delivery::Invalidation(None, Revision::ABSENT));
         }
         self.keys.clear();
+        self.by_read.clear();
         (self.item_count, self.key_bytes) = (0, 0);
         self.report();
     }
 
     fn invalidate(&mut self, key: &[u8], revision: Revision) {
-        let Some((key, readers)) = self.keys.remove_entry(key) else {
+        let Some((key, Tracked { readers, last_read })) = self.remove(key) else {
             return;
         };
-        self.item_count -= readers.len();
         let mut kept = Vec::new();
         let readers = readers.iter().filter(|id| !self.prefixes.contains_key(id));
         for client in readers.filter_map(|id| self.clients.get(id)) {
@@ -177,12 +188,25 @@ impl TrackingTable {
                 client.deliver(Delivery::Invalidation(Some(vec![key.clone()]), revision));
             }
         }
-        if kept.is_empty() {
-            self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
-        } else {
-            self.item_count += kept.len();
-            self.keys.insert(key, kept);
+        if !kept.is_empty() {
+            let readers = kept;
+            self.insert(key, Tracked { readers, last_read });
         }
+    }
+
+    fn insert(&mut self, key: Bytes, tracked: Tracked) {
+        self.key_bytes += KEY_OVERHEAD_BYTES + key.len();
+        self.item_count += tracked.readers.len();
+        self.by_read.insert(tracked.last_read, key.clone());
+        self.keys.insert(key, tracked);
+    }
+
+    fn remove(&mut self, key: &[u8]) -> Option<(Bytes, Tracked)> {
+        let (key, tracked) = self.keys.remove_entry(key)?;
+        self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
+        self.item_count -= tracked.readers.len();
+        self.by_read.remove(&tracked.last_read);
+        Some((key, tracked))
     }
 }
 
