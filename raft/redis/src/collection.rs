@@ -24,7 +24,7 @@ use crate::context::ROW_WORK;
 use crate::layout::{
     Head, StackKey, copied, element_prefix, encode_head, prefix_span, take_varint,
 };
-use crate::{Class, Context, Deadline, Kind, Reply, Result, Row, Span, Value};
+use crate::{Class, Context, Deadline, Ending, Kind, Reply, Result, Row, Span, Value};
 use inline::Inline;
 use paging::Paging;
 
@@ -92,6 +92,7 @@ impl Collection {
     /// Deletes the rows of the key's present value, which saving this new collection replaces.
     pub(crate) fn displace(&mut self, context: &mut Context<'_>) -> Result<()> {
         let old = context.lookup_stored(&self.key)?;
+        context.note_deleted(&self.key);
         self.old = old.as_ref().map(|old| Head::from(&old.head()));
         old.map_or(Ok(()), |old| context.discard_rows(&self.key, &old))
     }
@@ -215,6 +216,9 @@ impl Collection {
             context.notify(Class::of(self.kind), name, &self.key);
         }
         if is_empty && old.is_some() {
+            if let Some(deadline) = self.deadline {
+                context.note_ending(Ending::Emptied(context.name_of(&self.key), deadline));
+            }
             context.remove_record(&self.key)?;
             context.notify(Class::Generic, "del", &self.key);
         }

@@ -32,7 +32,7 @@ use budget::Budget;
 use effects::{ChangeEvents, Effects, check_records};
 use held::Held;
 
-pub use effects::{Blocked, Outcome};
+pub use effects::{Blocked, ClaimWait, Outcome};
 pub use environment::Environment;
 pub use held::HELD_BYTES_MAX;
 pub(crate) use pages::{PAGED_COUNT_MAX, PAGED_SET_FACTOR};
@@ -241,6 +241,7 @@ impl<'a> Context<'a> {
             is_over_budget,
             denial: self.denial.take(),
             has_script_flushed: self.effects.has_script_flushed,
+            endings: std::mem::take(&mut self.effects.endings),
         })
     }
 

@@ -78,6 +78,8 @@ pub(crate) fn del(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Repl
         if let Some(value) = context.lookup_stored(key)? {
             delete(context, key, &value)?;
             count += 1;
+        } else {
+            context.note_deleted(key);
         }
     }
     Ok(Reply::Integer(count))

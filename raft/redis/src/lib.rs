@@ -25,6 +25,7 @@ mod collection;
 pub mod command;
 mod connection;
 mod context;
+mod ending;
 mod error;
 mod event;
 pub mod eviction;
@@ -72,10 +73,12 @@ mod tests;
 mod types;
 
 pub use context::{
-    Blocked, Context, Environment, HELD_BYTES_MAX, Outcome, REPLY_BYTES_MAX, WORK_MAX,
+    Blocked, ClaimWait, Context, Environment, HELD_BYTES_MAX, Outcome, REPLY_BYTES_MAX, WORK_MAX,
 };
 #[doc(hidden)]
 pub use context::{ReadCall, ReadOutcome};
+#[doc(hidden)]
+pub use ending::{Ending, KeyName};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;

@@ -9,6 +9,8 @@ use crate::{Error, Result};
 const FLAG_RESP3: u8 = 1;
 const FLAG_TRANSACTION: u8 = 2;
 const FLAG_DISK_FULL: u8 = 4;
+const FLAG_REVISION: u8 = 8;
+const ALL_FLAGS: u8 = FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL | FLAG_REVISION;
 
 /// What is executed atomically. Invariant: only a transaction has other than one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub struct Request {
     pub is_transaction: bool,
     /// Whether commands that add data are refused.
     pub is_disk_full: bool,
+    /// Whether apply puts the reply of a pop that takes something into a pair, behind its revision.
+    pub reports_revision: bool,
     /// Nothing is executed unless these keys are unchanged.
     pub watches: Vec<Watch>,
     /// The node has seen no write to the watched keys that are absent, up to this revision.
@@ -53,6 +57,7 @@ impl Request {
             version,
             is_transaction: false,
             is_disk_full: false,
+            reports_revision: false,
             watches: Vec::new(),
             absent_through: 0,
             commands: vec![arguments],
@@ -86,7 +91,8 @@ impl Request {
         out.put_u8(
             flag(self.version == RespVersion::V3, FLAG_RESP3)
                 | flag(self.is_transaction, FLAG_TRANSACTION)
-                | flag(self.is_disk_full, FLAG_DISK_FULL),
+                | flag(self.is_disk_full, FLAG_DISK_FULL)
+                | flag(self.reports_revision, FLAG_REVISION),
         );
         put_varint(&mut out, self.watches.len() as u64);
         for watch in &self.watches {
@@ -141,8 +147,8 @@ impl Request {
         self.commands.truncate(count);
         self.is_transaction = flags & FLAG_TRANSACTION != 0;
         self.is_disk_full = flags & FLAG_DISK_FULL != 0;
-        let has_unknown_flag = flags & !(FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL) != 0;
-        if has_unknown_flag || !(self.is_transaction || count == 1) {
+        self.reports_revision = flags & FLAG_REVISION != 0;
+        if flags & !ALL_FLAGS != 0 || !(self.is_transaction || count == 1) {
             return Err(Error::Corrupt("request"));
         }
         self.version = if flags & FLAG_RESP3 == 0 {

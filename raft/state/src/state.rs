@@ -33,7 +33,7 @@ pub(crate) use cached_request::prefetch;
 pub use cached_request::{CachedRequest, NotCached};
 pub use epoch::{Epoch, EpochRow};
 pub use fetch::{Fetcher, Misses};
-pub(crate) use key::{EXPIRY, EXPIRY_DATE, META, RECORD, REDIS};
+pub(crate) use key::{EXPIRY, EXPIRY_DATE, META, POP_JOURNAL, RECORD, REDIS};
 pub use key::{MetaKey, StateKey, cluster_ranges, collection_prefix_bytes};
 pub(crate) use key::{expiry_start, put_expiry_key, put_record_key};
 pub use meta::{

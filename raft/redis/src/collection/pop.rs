@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::arguments::{at_least, is, next, next_many};
-use crate::{Blocked, Context, Error, Kind, Reply, Result};
+use crate::{Blocked, ClaimWait, Context, Error, Kind, Reply, Result};
 
 /// A pop from one end of the first of several keys that exists.
 pub(crate) struct Pop<'a, End> {
@@ -48,6 +48,7 @@ pub(crate) fn wait(
         wakes_on_removal: false,
         timeout,
         retry: None,
+        claim: ClaimWait::default(),
     });
     Reply::NullArray
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::acl::Denial;
 use crate::layout::HEAD_BYTES;
 use crate::stored::{Body, Stored};
-use crate::{Error, Event, Kind, Overlay, Reply, Result, Value};
+use crate::{Ending, Error, Event, Kind, Overlay, Reply, Result, Value};
 
 /// The effects of the running request. An abort takes all of them back, together with its writes.
 #[derive(Default)]
@@ -21,6 +21,7 @@ pub(crate) struct Effects {
     /// Whether it returns popped elements. A refusal would lose them.
     pub(crate) is_put_back: bool,
     pub(crate) has_script_flushed: bool,
+    pub(super) endings: Vec<Ending>,
 }
 
 impl Effects {
@@ -87,6 +88,9 @@ pub struct Outcome {
     pub denial: Option<Denial>,
     /// Whether a script has emptied or exchanged databases, which no port can see in advance.
     pub has_script_flushed: bool,
+    /// How it has ended the contents of keys, in order. It is empty on a read view.
+    #[doc(hidden)]
+    pub endings: Vec<Ending>,
 }
 
 /// What a blocking command waits for.
@@ -102,4 +106,25 @@ pub struct Blocked {
     pub timeout: Option<Duration>,
     /// The command for later tries, if it differs: XREAD replaces `$` by an id.
     pub retry: Option<Vec<Bytes>>,
+    /// What XREADGROUP CLAIM has found.
+    pub claim: ClaimWait,
+}
+
+/// The wait of XREADGROUP CLAIM for an idle entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClaimWait {
+    /// When the next pending entry becomes idle, unless something is written.
+    pub idle_in: Option<Duration>,
+    /// Whether it has written or cleaned the index of a group, which makes later tries cheap.
+    pub has_updated_index: bool,
+}
+
+impl ClaimWait {
+    /// The wait for either of two streams.
+    pub(crate) fn or(self, other: Self) -> Self {
+        Self {
+            idle_in: self.idle_in.into_iter().chain(other.idle_in).min(),
+            has_updated_index: self.has_updated_index || other.has_updated_index,
+        }
+    }
 }

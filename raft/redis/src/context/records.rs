@@ -11,7 +11,9 @@ use crate::overlay::Key;
 use crate::segments::{RECORD_KIND, Segments, Text};
 use crate::stored::{Body, Stored};
 use crate::types::hash::{self, Purge};
-use crate::{Class, Deadline, Error, Kind, PAGES_FEATURES, Result, SIZES_FEATURES, Value};
+use crate::{
+    Class, Deadline, Ending, Error, KeyName, Kind, PAGES_FEATURES, Result, SIZES_FEATURES, Value,
+};
 
 impl Context<'_> {
     /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
@@ -251,8 +253,27 @@ impl Context<'_> {
 
     /// Removes a key with its rows, without a notification.
     pub(crate) fn remove(&mut self, key: &[u8], value: &Stored) -> Result<()> {
+        self.note_deleted(key);
         self.discard_rows(key, value)?;
         self.remove_record(key)
+    }
+
+    /// Reports that a key is deleted or overwritten, also if it is absent.
+    pub(crate) fn note_deleted(&mut self, key: &[u8]) {
+        self.note_ending(Ending::Deleted(self.name_of(key)));
+    }
+
+    pub(crate) fn note_ending(&mut self, ending: Ending) {
+        if self.environment.is_replicated {
+            self.effects.endings.push(ending);
+        }
+    }
+
+    pub(crate) fn name_of(&self, key: &[u8]) -> KeyName {
+        KeyName {
+            database: self.database,
+            key: Bytes::copy_from_slice(key),
+        }
     }
 
     /// Removes a key that has no rows.

@@ -13,7 +13,7 @@ use crate::layout::{ELEMENT, RECORD, join, prefix_span};
 use crate::number::parse_integer;
 use crate::route::DirectCommand;
 use crate::table::commands;
-use crate::{Context, DATABASE_COUNT, Direction, Error, Event, Reply, Result};
+use crate::{Context, DATABASE_COUNT, Direction, Ending, Error, Event, Reply, Result};
 
 /// Up to this many keys are flushed one by one: watchers see each, and range tombstones stay few.
 const LISTED_COUNT_MAX: u64 = 1_000;
@@ -64,6 +64,13 @@ fn flush(
     context.emit(Event::Flushed {
         lists_keys: listed.is_some(),
     })?;
+    for database in first..=last {
+        context.note_ending(Ending::Cleared {
+            database,
+            first: Bytes::new(),
+            end: Bytes::new(),
+        });
+    }
     if let Some(keys) = listed {
         keys.into_iter().try_for_each(|key| context.delete(key))?;
         context.delete_span(span(ELEMENT), 0)?;
@@ -88,6 +95,7 @@ fn swapdb(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         (second, context.in_database(first, drain_database)?),
         (first, context.in_database(second, drain_database)?),
     ];
+    context.note_ending(Ending::Swapped(first, second));
     // The default settings send no notifications: the keys are not new.
     let settings = std::mem::take(&mut context.environment.settings);
     let result = moves.into_iter().try_for_each(|(database, images)| {
@@ -112,7 +120,8 @@ fn drain_database(context: &mut Context<'_>) -> Result<Vec<(Bytes, Image)>> {
     for key in keys {
         if let Some(value) = context.lookup_stored(&key)? {
             let image = Image::read(context, &key, value.clone())?;
-            context.remove(&key, &value)?;
+            context.discard_rows(&key, &value)?;
+            context.remove_record(&key)?;
             images.push((key, image));
         }
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::arguments::{self, integer, keyword, next};
 use crate::collection::copy::Image;
 use crate::stored::Stored;
-use crate::{Class, Context, Error, Reply, Result};
+use crate::{Class, Context, Ending, Error, KeyName, Reply, Result};
 
 /// One of these commands, with valid arguments. The source is in the current database.
 pub(super) struct Transfer<'a> {
@@ -103,6 +103,9 @@ impl<'a> Transfer<'a> {
             if let Some(old) = context.lookup_stored(self.destination)? {
                 context.discard_rows(self.destination, &old)?;
             }
+            if self.replaces {
+                context.note_deleted(self.destination);
+            }
             write(context)
         })?;
         let (removal, arrival) = match self.verb {
@@ -111,7 +114,13 @@ impl<'a> Transfer<'a> {
             Verb::Copy => (None, "copy_to"),
         };
         if let Some(event) = removal {
-            context.remove(self.source, source)?;
+            let to = KeyName {
+                database: self.database,
+                key: self.destination.clone(),
+            };
+            context.note_ending(Ending::Moved(context.name_of(self.source), to));
+            context.discard_rows(self.source, source)?;
+            context.remove_record(self.source)?;
             context.notify(Class::Generic, event, self.source);
         }
         context.in_database(self.database, |context| {

@@ -30,7 +30,7 @@ fn requests() -> impl Strategy<Value = Request> {
         },
     );
     (
-        any::<[bool; 3]>(),
+        any::<[bool; 4]>(),
         vec(watch, 0..3),
         vec(vec(bytes(), 1..4), 0..3),
     )
@@ -38,6 +38,7 @@ fn requests() -> impl Strategy<Value = Request> {
             version: if flags[0] { V2 } else { V3 },
             is_transaction: flags[1] || commands.len() != 1,
             is_disk_full: flags[2],
+            reports_revision: flags[3],
             absent_through: 7 * u64::from(watches.iter().any(Watch::is_absent)),
             watches,
             commands,

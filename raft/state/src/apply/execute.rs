@@ -13,7 +13,9 @@ mod live_keys;
 mod numbered;
 mod once;
 mod pending;
+mod pop_journal;
 mod prefetch;
+mod put_back;
 mod range;
 pub(super) mod redis;
 pub(super) mod removals;
@@ -193,6 +195,9 @@ impl Execution<'_> {
         }
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
         let reply = self.execute(node, command.head.database, operation)?;
+        if !self.redis.journal.endings.is_empty() {
+            self.record_endings()?;
+        }
         self.record_removals(first_change, first_event);
         if self.redis.settings != Settings::default() {
             self.notify_keyspace(&operation, first_change);
@@ -286,6 +291,7 @@ impl Execution<'_> {
     fn delete(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
         let Some((form, record)) = self.read_stored(&key)? else {
+            self.note_deleted(&key);
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
         let dead = record.is_dead_at(self.now());
@@ -422,6 +428,7 @@ impl Execution<'_> {
 
     /// Removes the record of the engine's `key`.
     fn remove(&mut self, key: Bytes) {
+        self.note_deleted(&key);
         self.record_change(&key, None);
         self.batch.delete(key);
     }

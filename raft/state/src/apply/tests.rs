@@ -13,6 +13,7 @@ mod epochs;
 mod expiry;
 mod memory;
 mod operations;
+mod put_back;
 mod quick;
 mod redis;
 mod redis_log;

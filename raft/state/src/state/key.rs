@@ -26,6 +26,9 @@ const EXECUTED: u8 = 0x03;
 const EXECUTED_SUB_BATCHES: u8 = 0x01;
 const EXECUTED_SESSIONS: u8 = 0x02;
 const EXECUTED_FORGOTTEN: u8 = 0x03;
+const EXECUTED_POPS: u8 = 0x04;
+/// The prefix of the journal of pops.
+pub(crate) const POP_JOURNAL: [u8; 2] = [EXECUTED, EXECUTED_POPS];
 const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
 pub(crate) const EXPIRY_DATE: u8 = 0x06;
@@ -89,7 +92,7 @@ impl MetaKey {
     }
 }
 
-/// The half-open key ranges of the records about nodes, client sessions and subscribers.
+/// The half-open key ranges of the records about nodes, client sessions, pops and subscribers.
 pub fn cluster_ranges() -> [(Bytes, Bytes); 4] {
     let subscribers = kelp_redis::subscribers::span();
     let range = |start: &'static [u8], end: &'static [u8]| (start.into(), end.into());
@@ -200,6 +203,11 @@ pub enum StateKey {
         /// How many came before it.
         number: u64,
     },
+    /// A row of the journal of pops.
+    Pops {
+        /// The bytes after the prefix.
+        rest: Bytes,
+    },
 }
 
 impl StateKey {
@@ -239,6 +247,10 @@ impl StateKey {
                 out.put_slice(&[EXECUTED, EXECUTED_FORGOTTEN]);
                 out.put_u32(origin.get());
                 out.put_u32(user.0);
+            }
+            Self::Pops { rest } => {
+                out.put_slice(&POP_JOURNAL);
+                out.put_slice(rest);
             }
             Self::History { revision } => {
                 out.put_u8(HISTORY);
@@ -298,6 +310,9 @@ impl StateKey {
             EXECUTED => match reader.u8()? {
                 EXECUTED_SUB_BATCHES => decode_sub_batch(&mut reader)?,
                 EXECUTED_SESSIONS => decode_session(&mut reader)?,
+                EXECUTED_POPS => Self::Pops {
+                    rest: rest_of(&mut reader),
+                },
                 EXECUTED_FORGOTTEN => Self::ForgottenSessions {
                     origin: GroupId::new(reader.u32()?),
                     user: UserId(reader.u32()?),

@@ -8,7 +8,9 @@ use super::record::{Stream, entry_reply};
 use crate::arguments::{keyword, next};
 use crate::layout::join;
 use crate::number::parse_integer;
-use crate::{Context, EPOCH_FEATURES, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
+use crate::{
+    ClaimWait, Context, EPOCH_FEATURES, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
+};
 
 /// The default and the largest COUNT of XAUTOCLAIM, as in Redis.
 const DEFAULT_COUNT: u64 = 100;
@@ -114,7 +116,8 @@ pub(super) fn xautoclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Resu
     ]))
 }
 
-/// Claims up to `count` entries for XREADGROUP, and returns their replies.
+/// Claims up to `count` entries for XREADGROUP, and returns their replies with what it
+/// would wait for.
 pub(super) fn claim_idle(
     context: &mut Context<'_>,
     stream: &Stream,
@@ -122,11 +125,12 @@ pub(super) fn claim_idle(
     owner: &Bytes,
     millis_min: u64,
     count: usize,
-) -> Result<Vec<Reply>> {
-    let claim = Claim::new(context, owner);
-    let due = group
+) -> Result<(Vec<Reply>, ClaimWait)> {
+    let (claim, is_new) = (Claim::new(context, owner), group.idle.is_none());
+    let (due, mut wait) = group
         .idle_index(context)?
         .idle_entries(context, stream, millis_min, count)?;
+    wait.has_updated_index |= is_new;
     let mut claimed = Vec::new();
     for entry in due {
         let old = group
@@ -135,7 +139,7 @@ pub(super) fn claim_idle(
         let reply = claim.transfer(context, group, Some(&old), entry.id, entry.value)?;
         claimed.push(with_history(reply, entry.idle_millis, old.count));
     }
-    Ok(claimed)
+    Ok((claimed, wait))
 }
 
 /// Adds to the reply for an entry how long it was idle, and how often it was delivered before.

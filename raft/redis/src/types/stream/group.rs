@@ -335,7 +335,7 @@ impl Group {
     }
 
     /// The index by delivery time, which is written if the group has none.
-    pub(super) fn idle_index(&mut self, context: &mut Context<'_>) -> Result<&IdleIndex> {
+    pub(super) fn idle_index(&mut self, context: &mut Context<'_>) -> Result<&mut IdleIndex> {
         if let Some(index) = self.idle.take() {
             return Ok(self.idle.insert(index));
         }

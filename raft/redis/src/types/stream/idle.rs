@@ -2,6 +2,9 @@
 //!
 //! A group gets this index with its first such call, so other groups do not pay for it.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use bytes::{Buf, Bytes};
 
 use super::delivery::Delivery;
@@ -9,9 +12,13 @@ use super::record::Stream;
 use crate::collection::tree::Tree;
 use crate::context::ROW_WORK;
 use crate::layout::StackKey;
-use crate::{Context, Direction, Result, StreamId};
+use crate::{ClaimWait, Context, Direction, EXACT_FEATURES, Result, StreamId};
 
-/// Invariant: the tree has one key for each pending entry, and empty values.
+/// Passing so many deleted entries costs less than the log entry that removes their keys.
+const DELETED_COUNT_MAX: u64 = 16;
+
+/// Invariant: the tree has empty values, and only keys of pending entries. It has the key of each
+/// one that is still in its stream.
 #[derive(Debug)]
 pub(super) struct IdleIndex(pub(super) Tree);
 
@@ -60,37 +67,57 @@ impl IdleIndex {
     }
 
     pub(super) fn remove(&mut self, context: &mut Context<'_>, old: &Delivery) -> Result<()> {
-        self.0
-            .remove(context, Self::key_of(old).as_flattened())
-            .map(drop)
+        let key = Self::key_of(old);
+        let key = key.as_flattened();
+        if context.has_features(EXACT_FEATURES) && self.0.get(context, key)?.is_none() {
+            return Ok(());
+        }
+        self.0.remove(context, key).map(drop)
     }
 
-    /// Up to `count` entries that are idle for at least `millis_min`, the longest first.
+    /// Up to `count` entries that are idle for at least `millis_min`, the longest first. If it passes
+    /// many that are no longer in the stream, it removes their keys. They stay pending.
     pub(super) fn idle_entries(
-        &self,
-        context: &Context<'_>,
+        &mut self,
+        context: &mut Context<'_>,
         stream: &Stream,
         millis_min: u64,
         count: usize,
-    ) -> Result<Vec<IdleEntry>> {
+    ) -> Result<(Vec<IdleEntry>, ClaimWait)> {
         let mut cursor = self.0.cursor(context, &[], Direction::Forward)?;
-        let mut found = Vec::new();
+        let (mut found, mut wait) = (Vec::new(), ClaimWait::default());
+        let (mut deleted, mut rank) = (Vec::<Range<u64>>::new(), 0);
         while found.len() < count
             && let Some(entry) = cursor.pass()?
         {
             let mut key = entry.key;
-            let idle_millis = context.unix_millis().saturating_sub(key.try_get_u64()?);
+            let delivered_at = key.try_get_u64()?;
+            let idle_millis = context.unix_millis().saturating_sub(delivered_at);
             if idle_millis < millis_min {
+                wait.idle_in = Some(Duration::from_millis(millis_min - idle_millis));
                 break;
             }
             let id = StreamId::new(key.try_get_u64()?, key.try_get_u64()?);
-            let value = stream.entries.get(context, id)?;
-            found.extend(value.map(|value| IdleEntry {
-                id,
-                idle_millis,
-                value,
-            }));
+            match (stream.entries.get(context, id)?, deleted.last_mut()) {
+                (Some(value), _) => found.push(IdleEntry {
+                    id,
+                    idle_millis,
+                    value,
+                }),
+                (None, Some(ranks)) if ranks.end == rank => ranks.end += 1,
+                (None, _) => deleted.push(rank..rank + 1),
+            }
+            rank += 1;
         }
-        Ok(found)
+        drop(cursor);
+        if rank - found.len() as u64 > DELETED_COUNT_MAX && context.has_features(EXACT_FEATURES) {
+            // A staged copy of the stream must notice the new pages.
+            context.effects.has_changed_data = true;
+            wait.has_updated_index = true;
+            for ranks in deleted.into_iter().rev() {
+                self.0.remove_ranks(context, ranks)?;
+            }
+        }
+        Ok((found, wait))
     }
 }

@@ -1,5 +1,6 @@
 //! Commands that return entries: XRANGE, XREVRANGE, XREAD and XREADGROUP, and also XLEN.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,8 +17,8 @@ use crate::command::Command;
 use crate::context::WRITE_WORK;
 use crate::number::parse_integer;
 use crate::{
-    Blocked, COSTS_FEATURES, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result,
-    StreamId,
+    Blocked, COSTS_FEATURES, ClaimWait, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES,
+    Reply, Result, StreamId,
 };
 
 /// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
@@ -85,6 +86,7 @@ pub(super) fn xread(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
                 wakes_on_removal: read.group.is_some(),
                 timeout: (!timeout.is_zero()).then_some(timeout),
                 retry,
+                claim: read.claim_wait.get(),
             });
         }
         return Ok(Reply::NullArray);
@@ -157,6 +159,8 @@ struct Read<'a> {
     timeout: Option<Duration>,
     /// The value of CLAIM.
     idle_millis_min: Option<u64>,
+    /// What CLAIM has found in the streams so far.
+    claim_wait: Cell<ClaimWait>,
     skips_pending: bool,
     keys: &'a [Bytes],
     ids: &'a [Bytes],
@@ -308,7 +312,8 @@ impl<'a> Read<'a> {
         let Some(millis_min) = idle_millis_min else {
             return self.deliver_new(context, stream, group, name, self.count);
         };
-        let mut entries = claim_idle(context, stream, group, name, millis_min, self.count)?;
+        let (mut entries, wait) = claim_idle(context, stream, group, name, millis_min, self.count)?;
+        self.claim_wait.update(|others| others.or(wait));
         let new = self.deliver_new(context, stream, group, name, self.count - entries.len())?;
         entries.extend(new.into_iter().map(|entry| with_history(entry, 0, 0)));
         Ok(entries)

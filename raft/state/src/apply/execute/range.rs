@@ -1,6 +1,7 @@
 //! Commands that change several keys.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
+use kelp_redis::Ending;
 use kelp_redis::layout::{prefix_span, record_key};
 
 use super::Execution;
@@ -57,12 +58,12 @@ impl Execution<'_> {
             count_max.min(DELETE_RANGE_KEYS_MAX)
         });
         // An empty key leaves the range open.
-        let end = match end {
+        let end_key = match end {
             [] => prefix_span(record_key(database, &[])).end,
             end => record_key(database, end),
         };
         let engine = EntryStore::with_scans(self.view, self.scans);
-        let mut keys = LiveKeys::new(self.batch, &engine, record_key(database, first)..end);
+        let mut keys = LiveKeys::new(self.batch, &engine, record_key(database, first)..end_key);
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;
         while let Some((key, value)) = keys.next()? {
@@ -82,6 +83,13 @@ impl Execution<'_> {
             bytes += key.len();
             self.remove_typed(key, form, record)?;
         }
+        self.redis.journal.endings.push(Ending::Cleared {
+            database,
+            first: Bytes::copy_from_slice(first),
+            end: next
+                .as_ref()
+                .map_or_else(|| Bytes::copy_from_slice(end), |key| key.slice(2..)),
+        });
         self.arena.put_u32(count);
         // Skip the kind and database bytes.
         self.arena

@@ -25,9 +25,11 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Execution;
 use super::numbered::Numbered;
 use super::pending::{BatchPrefixes, PendingStore, SortedBatch};
+use super::pop_journal::PopJournal;
+use super::put_back::{may_be_put_back, take_pop_revision};
 use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
-use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::shard::{PublishCount, moved};
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
@@ -108,6 +110,7 @@ pub(in crate::apply) struct RedisExecution {
     pub(in crate::apply) settings: Settings,
     pub(in crate::apply) effects: RedisEffects,
     pub(in crate::apply) removals_since: Option<Revision>,
+    pub(super) journal: PopJournal,
     overlay: Overlay,
     sorted: OnceCell<SortedBatch>,
     consecutive: RefCell<ConsecutiveKeys>,
@@ -135,6 +138,7 @@ impl RedisExecution {
 
     /// Follows a rollback of the batch, which leaves `change_count` changes.
     pub(super) fn truncate(&mut self, change_count: usize) {
+        self.journal.endings.clear();
         self.sorted.take();
         self.prefixes = BatchPrefixes::default();
         self.effects
@@ -155,18 +159,35 @@ impl Execution<'_> {
         database: u8,
         request: &[u8],
     ) -> Result<CommandReply, StateError> {
-        let Some(request) = self.redis.buffers.decode(request) else {
+        let Some(mut request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
+        if self.features < EXACT_FEATURES {
+            if request.reports_revision {
+                return Ok(CommandReply::of(ReplyStatus::Malformed));
+            }
+        } else if let Some(popped) = take_pop_revision(&mut request) {
+            return self.put_back(node, database, request, popped);
+        }
         if let Some(numbered) = &mut self.numbered {
             *numbered = Numbered::of(&request);
         }
-        let reply = match self.slots.rule.check_at(self.now().clock) {
-            None => self.run_request(node, database, &request, None),
-            Some(slots) => self.run_within_slots(node, database, &request, slots),
-        };
+        let reply = self.run_decoded(node, database, &request);
         self.redis.buffers.recycle(request);
         reply
+    }
+
+    #[inline]
+    pub(super) fn run_decoded(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        request: &Request,
+    ) -> Result<CommandReply, StateError> {
+        match self.slots.rule.check_at(self.now().clock) {
+            None => self.run_request(node, database, request, None),
+            Some(slots) => self.run_within_slots(node, database, request, slots),
+        }
     }
 
     /// Runs a request while the slot rule is enabled or is being checked.
@@ -203,9 +224,7 @@ impl Execution<'_> {
         slots: Option<&SlotCheck>,
     ) -> Result<CommandReply, StateError> {
         let limits_bytes = self.features >= HELD_BYTES_FEATURES;
-        if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX
-            || (limits_bytes && self.work >= ENTRY_HELD_BYTES_MAX)
-        {
+        if !self.may_start_request() {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         if !self.confirms_absence(request)? {
@@ -223,13 +242,20 @@ impl Execution<'_> {
         let rights = older.as_ref().or(rights);
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
         let user_id = self.user_id().0;
-        let outcome = self.run_redis(database, |mut context| {
+        let mut outcome = self.run_redis(database, |mut context| {
             if limits_bytes {
                 context = context.with_held_bytes_max(HELD_BYTES_MAX);
             }
             let context = context.of_user(user_id).with_slot_check(slots);
             context.execute_as(request, rights)
         })?;
+        if self.features >= EXACT_FEATURES && may_be_put_back(request) {
+            self.mark_popped(first_change)?;
+            if request.reports_revision && first_change < self.changes.len() {
+                let revision = Reply::Integer(self.revision.get().cast_signed());
+                outcome.reply = Reply::Array(vec![revision, outcome.reply]);
+            }
+        }
         let value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {
             self.work += self.bytes_held_since(first_change, first_event) + value.len();
@@ -260,6 +286,11 @@ impl Execution<'_> {
             revision: self.revision,
             value,
         })
+    }
+
+    pub(super) fn may_start_request(&self) -> bool {
+        self.redis.effects.work < ENTRY_REDIS_WORK_MAX
+            && (self.features < HELD_BYTES_FEATURES || self.work < ENTRY_HELD_BYTES_MAX)
     }
 
     /// Replaces a long reply by its digest.
@@ -406,6 +437,7 @@ impl Execution<'_> {
             sorted,
             consecutive,
             prefixes,
+            journal,
             ..
         } = &mut self.redis;
         prefixes.catch_up(self.batch);
@@ -426,6 +458,9 @@ impl Execution<'_> {
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
         store.engine.check()?;
         effects.work += outcome.work;
+        if !outcome.endings.is_empty() {
+            journal.endings.append(&mut outcome.endings);
+        }
         for event in std::mem::take(&mut outcome.events) {
             match event {
                 Event::Configured(new) => *settings = new,

@@ -39,6 +39,7 @@ impl Session {
             is_transaction: true,
             is_disk_full: admission.full_disk.is_some(),
             watches: Vec::new(),
+            reports_revision: false,
             absent_through: 0,
             commands,
         };

@@ -52,6 +52,50 @@ fn a_claim_reads_few_of_many_pending_entries_also_in_a_copy() {
 }
 
 #[test]
+fn a_blocked_claim_knows_when_the_next_entry_becomes_idle() {
+    let mut server = pending(2);
+    server.pass_millis(120);
+    let wait = server.outcome(CLAIM).blocked.unwrap().claim;
+    assert_eq!(wait.idle_in, Some(Duration::from_millis(380)));
+    server.run("xack s g 1 2");
+    assert_eq!(server.outcome(CLAIM).blocked.unwrap().claim.idle_in, None);
+}
+
+#[test]
+fn only_one_claim_passes_many_deleted_entries_and_they_stay_pending() {
+    let mut server = pending(1_100);
+    server.run("xtrim s maxlen 0");
+    server.pass_millis(500);
+    let features = std::mem::replace(&mut server.features, crate::EXACT_FEATURES - 1);
+    assert!(!server.outcome(CLAIM).needs_log);
+    server.features = features;
+    let first = server.outcome(CLAIM);
+    assert!(first.blocked.unwrap().claim.has_updated_index);
+    let second = server.outcome(CLAIM);
+    assert!(!second.needs_log && second.work < first.work / 20);
+    server.check("xack s g 1 700", ":2");
+    assert!(server.run("xpending s g").starts_with("*4 :1098 "));
+    server.run("xadd s 2000 f v");
+    server.run("xreadgroup group g c streams s >");
+    server.check("xack s g 2", ":1");
+    server.pass_millis(500);
+    assert_claims(&mut server, 2000, 500, 1);
+}
+
+#[test]
+fn a_claim_keeps_the_entries_between_deleted_ones() {
+    let mut server = pending(60);
+    for id in (1..=60).filter(|id| id % 20 != 10) {
+        server.run(&format!("xdel s {id}"));
+    }
+    server.pass_millis(500);
+    let claim_all = "xreadgroup group g d claim 500 streams s >";
+    assert_eq!(server.run(claim_all).matches(" :500 :1").count(), 3);
+    server.pass_millis(500);
+    assert_eq!(server.run(claim_all).matches(" :500 :2").count(), 3);
+}
+
+#[test]
 fn the_index_has_the_documented_format() {
     let key = [1_800_000_000_000, 1, 0].map(u64::to_be_bytes);
     let tree = [b"\x01\0\0\0\0\x01\0\x1a\0\x18", key.as_flattened()].concat();
