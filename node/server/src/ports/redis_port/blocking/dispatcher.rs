@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kelp_raft::shard::Served;
-use kelp_raft::{CachedRequest, LogIndex, StateError, StateView};
-use kelp_redis::{Overlay, Reply};
+use kelp_raft::{CachedRequest, EXACT_FEATURES, LogIndex, StateError, StateView};
+use kelp_redis::{Blocked, Overlay, Reply};
 
 use super::queues::{Changed, Waiter};
 use super::{Call, RedisContext, purpose};
@@ -123,10 +123,23 @@ fn may_serve(context: &RedisContext, view: &StateView, changed: &Changed) -> boo
         rights: None,
         trial: None,
     };
-    !changed.line.competes()
+    !changed.first_decides()
         || !view
             .execute_cached(request, &mut Overlay::default())
-            .is_ok_and(|outcome| outcome.blocked.is_some())
+            .is_ok_and(|outcome| {
+                outcome
+                    .blocked
+                    .is_some_and(|own| keeps_waiting(context, &own))
+            })
+}
+
+/// Takes the result of a try that would block. False if it should go to the log all the same, so that
+/// later tries are cheap.
+fn keeps_waiting(context: &RedisContext, Blocked { claim, .. }: &Blocked) -> bool {
+    if let Some(after) = claim.idle_in {
+        context.registry().waiting.expect_idle_entry(after);
+    }
+    !claim.has_updated_index || context.replica().raft.features() < EXACT_FEATURES
 }
 
 fn admit(
@@ -166,7 +179,10 @@ fn admit(
             view = view.with_rights(&user.rights);
             let outcome = view.execute(database, &waiter.call.request)?;
             has_written |= outcome.needs_log;
-            if outcome.blocked.is_none() {
+            if !outcome
+                .blocked
+                .is_some_and(|own| keeps_waiting(context, &own))
+            {
                 // An error may follow from a write that only this view has.
                 let needs_log =
                     outcome.needs_log || (has_written && matches!(outcome.reply, Reply::Error(_)));

@@ -46,6 +46,25 @@ impl Line {
         }
     }
 
+    /// Whether its waiters may get an element that one of `other` has left.
+    pub(super) fn shares_with(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Consumers { group, .. }, Self::Consumers { group: its, .. }) => group == its,
+            _ => self == other,
+        }
+    }
+
+    /// The lowest line that it [shares with](Self::shares_with). The others follow that one.
+    pub(super) fn first_sharing(&self) -> Self {
+        match self {
+            Self::Consumers { group, .. } => Self::Consumers {
+                group: group.clone(),
+                idle_min: None,
+            },
+            other => other.clone(),
+        }
+    }
+
     pub(super) fn claims(&self) -> bool {
         matches!(
             self,

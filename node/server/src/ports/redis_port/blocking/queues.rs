@@ -1,7 +1,11 @@
 //! The blocked commands of this node, by key and line, and in order of arrival.
+//!
+//! A write has all lines of its key tried. A waiter that comes or goes has only those tried that
+//! compete with it, so its cost does not depend on how many others wait.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,8 +22,10 @@ use super::offers::{COUNT_MAX, Offer};
 use super::{Call, Client, Executed, Key, Permits};
 use crate::base::lock::lock;
 use crate::ports::failure::Result;
+use crate::ports::redis_port::registry::WAIT_MAX;
 
-/// How often a line with CLAIM is tried, because no change of its key shows that an entry is idle.
+/// How often a line with CLAIM is tried while entries are applied, because no change of its key shows
+/// a delivery.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// At most one waiter per connection.
@@ -46,13 +52,20 @@ pub(super) struct Waiter {
     pub(super) has_failed: AtomicBool,
 }
 
-/// A line whose key has changed.
+/// Waiters of one line that must be tried.
 #[derive(Clone)]
 pub(super) struct Changed {
     pub(super) key: Key,
     pub(super) line: Line,
-    /// The newest waiter then. A view that is taken next may be too old for later ones.
-    last_id: u64,
+    /// It ends with the newest waiter then. A view that is taken next may be too old for later ones.
+    ids: RangeInclusive<u64>,
+}
+
+impl Changed {
+    /// Whether none of these waiters gets anything, if the first does not.
+    pub(super) fn first_decides(&self) -> bool {
+        self.line.competes() || self.ids.start() == self.ids.end()
+    }
 }
 
 /// The key of the push that a pop follows.
@@ -78,8 +91,14 @@ struct State {
     queues: BTreeMap<Key, Queue>,
     /// The keys whose queue has `is_changed`, in order of change.
     changed: Vec<Key>,
-    /// Set while there may be a line with CLAIM.
+    /// Lines to try although their key is unchanged; of a line that does not compete, one waiter.
+    woken: BTreeSet<(Key, Line, Option<u64>)>,
+    /// The lines with CLAIM, and when those should be polled.
+    claiming: BTreeSet<(Key, Line)>,
     poll_at: Option<Instant>,
+    /// A poll finds nothing before this time, unless an entry was applied since the last one.
+    idle_at: Option<Instant>,
+    has_applied: bool,
 }
 
 #[derive(Default)]
@@ -118,6 +137,11 @@ impl Waiter {
         }
     }
 
+    /// Its id, if no other waiter gains or loses by its turn.
+    fn only_id(&self) -> Option<u64> {
+        (!self.line.competes()).then_some(self.id)
+    }
+
     fn keys(&self) -> impl Iterator<Item = Key> {
         self.blocked
             .keys
@@ -128,17 +152,22 @@ impl Waiter {
 
 impl WaitQueues {
     pub(crate) fn changed(&self, changes: &[Change]) {
-        self.mark_with(
-            |queue| queue.write_count += 1,
-            changes
-                .iter()
-                .map(|change| (change.database, change.key.clone())),
-        );
+        let mut state = lock(&self.state);
+        state.has_applied = true;
+        if state.queues.is_empty() {
+            return;
+        }
+        for change in changes {
+            self.mark(&mut state, (change.database, change.key.clone()), 1);
+        }
     }
 
     pub(crate) fn wake_all(&self) {
-        let keys: Vec<_> = lock(&self.state).queues.keys().cloned().collect();
-        self.mark(keys.into_iter());
+        let mut state = lock(&self.state);
+        let keys: Vec<_> = state.queues.keys().cloned().collect();
+        for key in keys {
+            self.mark(&mut state, key, 0);
+        }
     }
 
     /// All keys with waiters, and those with a waiter that a removal wakes.
@@ -158,8 +187,30 @@ impl WaitQueues {
         ]
     }
 
+    /// Has a waiter tried again, and those that may get what it leaves.
     pub(super) fn wake(&self, waiter: &Waiter) {
-        self.mark(waiter.keys());
+        let State { queues, woken, .. } = &mut *lock(&self.state);
+        let (own, only) = (&waiter.line, waiter.only_id());
+        for key in waiter.keys() {
+            let Some(queue) = queues.get(&key) else {
+                continue;
+            };
+            let lines = queue
+                .lines
+                .range(own.first_sharing()..)
+                .map(|(line, _)| line);
+            for line in lines.take_while(|line| line.shares_with(own)) {
+                woken.insert((key.clone(), line.clone(), only));
+                self.has_changed.notify_one();
+            }
+        }
+    }
+
+    /// Has the lines with CLAIM tried after this time, also if nothing is applied.
+    pub(super) fn expect_idle_entry(&self, after: Duration) {
+        let at = Instant::now() + after.min(WAIT_MAX);
+        let idle_at = &mut lock(&self.state).idle_at;
+        *idle_at = Some(idle_at.map_or(at, |other| other.min(at)));
     }
 
     #[inline]
@@ -173,7 +224,7 @@ impl WaitQueues {
             .any(|key| state.queues.contains_key(&(database, key.clone())))
     }
 
-    /// Its keys count as changed, because they may have changed since it read them.
+    /// It is tried again, because its keys may have changed since it read them.
     pub(super) fn join(
         &self,
         client: &Arc<Client>,
@@ -204,6 +255,15 @@ impl WaitQueues {
                 .get_or_insert_with(|| Instant::now() + POLL_INTERVAL);
         }
         for key in waiter.keys() {
+            if waiter.line.claims() {
+                state.claiming.insert((key.clone(), waiter.line.clone()));
+            }
+            if !mutant!("wait_without_recheck") {
+                state
+                    .woken
+                    .insert((key.clone(), waiter.line.clone(), waiter.only_id()));
+                self.has_changed.notify_one();
+            }
             let lines = &mut state.queues.entry(key).or_default().lines;
             lines
                 .entry(waiter.line.clone())
@@ -219,10 +279,6 @@ impl WaitQueues {
                 is_leaving: false,
             },
         );
-        drop(state);
-        if !mutant!("wait_without_recheck") {
-            self.wake(&waiter);
-        }
         (waiter, receiver)
     }
 
@@ -295,7 +351,7 @@ impl WaitQueues {
 
     /// The waiters of a line that still need an element, oldest first. Each step takes the lock.
     pub(super) fn waiters(&self, changed: &Changed) -> impl Iterator<Item = Arc<Waiter>> {
-        let mut first_id = 0;
+        let mut first_id = *changed.ids.start();
         std::iter::from_fn(move || {
             let State {
                 entries, queues, ..
@@ -303,7 +359,7 @@ impl WaitQueues {
             let ids = queues.get(&changed.key)?.lines.get(&changed.line)?;
             let waiter = &next_in_turn(entries, &mut ids.range(first_id..))?.waiter;
             first_id = waiter.id + 1;
-            (waiter.id <= changed.last_id).then(|| Arc::clone(waiter))
+            changed.ids.contains(&waiter.id).then(|| Arc::clone(waiter))
         })
     }
 
@@ -322,22 +378,26 @@ impl WaitQueues {
         }
     }
 
-    /// Waits for a change of keys, and returns their lines.
+    /// Waits until there may be waiters to try, and returns them.
     pub(super) async fn next_changed(&self) -> Vec<Changed> {
         let poll_at = lock(&self.state).poll_at;
         match poll_at {
             None => self.has_changed.notified().await,
-            Some(at) if at <= Instant::now() => self.mark_claiming(),
+            Some(at) if at <= Instant::now() => lock(&self.state).poll_claiming(),
             Some(at) => {
                 let _changed_or_due = timeout_at(at, self.has_changed.notified()).await;
             }
         }
         let State {
             changed,
+            woken,
             queues,
             last_id,
             ..
         } = &mut *lock(&self.state);
+        let is_unchanged = |key: &Key| queues.get(key).is_some_and(|queue| !queue.is_changed);
+        let mut woken = std::mem::take(woken);
+        woken.retain(|(key, ..)| is_unchanged(key));
         let mut lines = Vec::new();
         for key in changed.drain(..) {
             if let Some(queue) = queues.get_mut(&key)
@@ -346,43 +406,27 @@ impl WaitQueues {
                 lines.extend(queue.lines.keys().map(|line| Changed {
                     key: key.clone(),
                     line: line.clone(),
-                    last_id: *last_id,
+                    ids: 0..=*last_id,
                 }));
             }
         }
+        lines.extend(woken.into_iter().map(|(key, line, only)| Changed {
+            key,
+            line,
+            ids: only.map_or(0..=*last_id, |id| id..=id),
+        }));
         lines
     }
 
-    fn mark_claiming(&self) {
-        let mut state = lock(&self.state);
-        let claiming = state
-            .queues
-            .iter()
-            .filter(|(_, queue)| queue.lines.keys().any(Line::claims));
-        let keys: Vec<_> = claiming.map(|(key, _)| key.clone()).collect();
-        state.poll_at = (!keys.is_empty()).then(|| Instant::now() + POLL_INTERVAL);
-        drop(state);
-        self.mark(keys.into_iter());
-    }
-
-    fn mark(&self, keys: impl Iterator<Item = Key>) {
-        self.mark_with(|_| {}, keys);
-    }
-
-    fn mark_with(&self, update: impl Fn(&mut Queue), keys: impl Iterator<Item = Key>) {
-        let mut state = lock(&self.state);
-        if state.queues.is_empty() {
+    /// Has all waiters of a key tried.
+    fn mark(&self, state: &mut State, key: Key, write_count: u64) {
+        let Some(queue) = state.queues.get_mut(&key) else {
             return;
-        }
-        for key in keys {
-            let Some(queue) = state.queues.get_mut(&key) else {
-                continue;
-            };
-            update(queue);
-            if !std::mem::replace(&mut queue.is_changed, true) {
-                state.changed.push(key);
-                self.has_changed.notify_one();
-            }
+        };
+        queue.write_count += write_count;
+        if !std::mem::replace(&mut queue.is_changed, true) {
+            state.changed.push(key);
+            self.has_changed.notify_one();
         }
     }
 
@@ -398,6 +442,9 @@ impl WaitQueues {
                     .is_some_and(|ids| ids.remove(&id) && ids.is_empty())
                 {
                     lines.remove(line);
+                    if line.claims() {
+                        state.claiming.remove(&(key.clone(), line.clone()));
+                    }
                 }
                 if lines.is_empty() {
                     state.queues.remove(&key);
@@ -405,6 +452,19 @@ impl WaitQueues {
             }
         }
         Some(entry)
+    }
+}
+
+impl State {
+    fn poll_claiming(&mut self) {
+        let now = Instant::now();
+        self.poll_at = (!self.claiming.is_empty()).then(|| now + POLL_INTERVAL);
+        if std::mem::take(&mut self.has_applied) || self.idle_at.is_some_and(|at| at <= now) {
+            self.idle_at = None;
+            let lines = self.claiming.iter().cloned();
+            self.woken
+                .extend(lines.map(|(key, line)| (key, line, None)));
+        }
     }
 }
 
@@ -416,3 +476,6 @@ fn next_in_turn<'a, 'b>(
     let id = ids.find(|id| entries[*id].claim != Some(Claim::Supplied))?;
     entries.get_mut(id)
 }
+
+#[cfg(test)]
+mod tests;
