@@ -44,5 +44,7 @@ pub fn user_rules(bytes: &[u8]) {
 /// Handles the body of a Redis peer message on a node without clients. Returns whether it is valid.
 pub fn redis_message(bytes: &Bytes) -> bool {
     let registry = Registry::new(NodeId::new(1), Boot::new(1), Arc::new(ManualClock::new()));
-    registry.answer_peer(NodeId::new(2), bytes.clone()).is_ok()
+    registry
+        .answer_peer(NodeId::new(2), bytes.clone(), &|_| None)
+        .is_ok()
 }

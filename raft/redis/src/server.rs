@@ -101,9 +101,9 @@ commands! {
         "Returns the cluster's time.";
     // A script's own writes are not acknowledged before it ends.
     "wait" 3 [] NoKey, Node(Server(ServerCommand::Wait)), "3.0.0"
-        "Returns how many other nodes surely have the earlier writes." { in_script: |_, _| Ok(Reply::Integer(0)) };
+        "Waits until other nodes have the earlier writes, and returns their number." { in_script: |_, _| Ok(Reply::Integer(0)) };
     "waitaof" 4 [NoScript] NoKey, Node(Server(ServerCommand::Wait)), "7.2.0"
-        "Returns how many disks surely have the earlier writes.";
+        "Waits until disks have the earlier writes, and returns their number.";
 }
 
 /// Results in the log grow strictly, because rate limiters use them as unique members.

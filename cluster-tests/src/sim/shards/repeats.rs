@@ -93,7 +93,7 @@ pub(super) fn check_order(run: &mut Sharded, node: NodeId) -> Result<(), Failure
     });
     run.pass(SECOND / 2)?;
     let read = run.complete("a read", async move {
-        reader.call_about(node, &key, &["GET", &key]).await
+        reader.call_from(node, &key, &["GET", &key]).await
     })?;
     demand(matches!(read, Ok(RespValue::Null)), || {
         format!("the write behind one that waits for its slot reads {read:?}")

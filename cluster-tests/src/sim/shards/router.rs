@@ -67,7 +67,16 @@ impl Router {
 
     /// Sends a command about `key` to its shard.
     pub(super) async fn call(&mut self, key: &str, command: &[&str]) -> Answer {
-        let mut node = self.node_of(key);
+        self.call_from(self.node_of(key), key, command).await
+    }
+
+    /// Like `call`, beginning at `node`.
+    pub(super) async fn call_from(
+        &mut self,
+        mut node: NodeId,
+        key: &str,
+        command: &[&str],
+    ) -> Answer {
         self.routes.remove(&slot(key));
         for _ in 0..REDIRECTIONS_MAX {
             match self.call_about(node, key, command).await {

@@ -101,7 +101,7 @@ fn read_from_lagging(run: &mut Sharded, parent: &[NodeId]) -> Result<(), Failure
 fn ask_while_suspended(run: &mut Sharded, node: NodeId) -> Result<(), Failure> {
     let (mut router, kept) = (run.router("flush", 8 * SECOND), run.board.tags[0].clone());
     let replies = run.complete("a write and a flush", async move {
-        let write = router.call_about(node, &kept, &["SET", &kept, "v"]).await;
+        let write = router.call_from(node, &kept, &["SET", &kept, "v"]).await;
         (write, router.call_node(node, &["FLUSHDB"]).await)
     })?;
     demand(

@@ -131,7 +131,12 @@ impl PeerHandler for PeerService {
                 answer.map(ready).map_err(HandleError::from)
             }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
-            redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),
+            redis_port::REDIS => {
+                let copies = |index| redis_port::replicas_with(&group.raft, index);
+                self.redis
+                    .answer_peer(from, decoded.body, &copies)
+                    .map(ready)
+            }
             RELAY => {
                 Arc::clone(&self.relay).answer_peer(from, &decoded.body, Arc::clone(&self.clock))
             }

@@ -16,6 +16,7 @@ mod blocking;
 mod changes;
 mod commands;
 mod connection;
+mod copies;
 mod cursors;
 mod endpoint;
 mod execute;
@@ -91,6 +92,7 @@ use crate::security::tls::{Accepted, PortTls};
 use node::acl::is_default_open;
 
 pub(crate) use commands::command_names;
+pub(crate) use copies::replicas_with;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
 pub use endpoint::Endpoint;
 pub use listener::RedisListener;
@@ -392,6 +394,8 @@ async fn meet_and_serve(
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End> {
+    // The session begins only with the first command, which may come much later.
+    let division = (mode.kind == ServerKind::Cluster).then(|| cluster::division::follow(&context));
     let time_max = match slot {
         _ if !tls.allows_plaintext() => Some(HANDSHAKE_TIME_MAX),
         // A plaintext client may stay idle for long before its first command.
@@ -424,7 +428,7 @@ async fn meet_and_serve(
                 Err(text) => return reject(stream, text).await.map(|()| End::Refused),
             };
             let _counted = context.metrics.connected();
-            let session = Session::new(context, caller, gate, slot, mode);
+            let session = Session::new(context, caller, gate, slot, mode).knowing(division);
             serve(stream, unauthenticated, session, port, stop).await
         }
         Accepted::NotTls(stream) => {

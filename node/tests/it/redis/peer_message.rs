@@ -5,17 +5,19 @@ use kelp_node::fuzzing::redis_message;
 use kelp_redis::Reply;
 
 /// One request of each operation.
-const GOLDEN: [&[u8]; 3] = [
+const GOLDEN: [&[u8]; 4] = [
     include_bytes!("../../../testdata/v1/redis_requests.bin"),
     include_bytes!("../../../testdata/v1/redis_requests_14.bin"),
     include_bytes!("../../../testdata/v1/redis_requests_18.bin"),
+    include_bytes!("../../../testdata/v1/redis_requests_22.bin"),
 ];
 
 #[test]
 fn golden_requests_are_accepted_and_damaged_ones_do_not_panic() {
     let mut rest = Bytes::from(GOLDEN.concat());
     for operation in [
-        "publish", "ask", "used", "port", "endpoint", "sentinel", "counted", "shard",
+        "publish", "ask", "used", "port", "endpoint", "sentinel", "counted", "shard", "division",
+        "copies",
     ] {
         let mut request = rest.clone();
         Reply::decode(&mut rest).expect("it is RESP");

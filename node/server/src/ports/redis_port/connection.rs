@@ -7,6 +7,7 @@ pub(super) mod recipient;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_raft::EXACT_FEATURES;
 use kelp_raft::shard::Coverage;
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property};
@@ -65,6 +66,8 @@ pub(super) struct Connection {
     pub(super) scripts: SentScripts,
     /// Set by its first pop in another shard.
     pub(super) relayed_pops: Option<PutBacks>,
+    /// On the cluster-mode port, the slot of this shard for which it has got MOVED.
+    pub(super) redirected_slot: Option<usize>,
     /// The command that blocks.
     pub(super) blocked: Option<Arc<Call>>,
     /// Dropping it cancels the command that waits for the end of CLIENT PAUSE.
@@ -94,6 +97,10 @@ impl Connection {
         };
         let (id, now) = (context.next_client(), context.port.clock.monotonic());
         let client = context.registry().clients.add(id, addresses, now, mailbox);
+        if context.replica().raft.shard_state().is_none() {
+            // Only with shards are its writes noted one by one.
+            client.written.add_own();
+        }
         let connection = Self {
             kind: mode.kind,
             hops: 0,
@@ -107,6 +114,7 @@ impl Connection {
             transaction: Transaction::default(),
             scripts: SentScripts::default(),
             relayed_pops: None,
+            redirected_slot: None,
             blocked: None,
             paused: None,
             client,
@@ -180,6 +188,8 @@ impl Connection {
     /// The call of the newest command, which has its slot.
     pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
         request.is_disk_full = self.context.port.disk_space.refusal().is_some();
+        request.reports_revision = self.numbers.as_ref().is_some_and(|own| own.wants_revisions)
+            && self.context.replica().raft.features() >= EXACT_FEATURES;
         Arc::new(Call {
             database: self.database,
             request,

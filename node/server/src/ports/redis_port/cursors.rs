@@ -14,6 +14,7 @@
 //! refer to another scan.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Mutex;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -71,6 +72,8 @@ pub(crate) struct Position {
     pub(crate) database: u8,
     /// The last key examined.
     pub(crate) key: Bytes,
+    /// On the cluster-mode port, the slots with which the scan began. Other nodes do not get them.
+    pub(crate) slots: Option<Range<usize>>,
 }
 
 impl Position {
@@ -88,6 +91,7 @@ impl Position {
         (!bytes.is_empty()).then_some(Self {
             database,
             key: bytes,
+            slots: None,
         })
     }
 }
@@ -229,6 +233,7 @@ mod tests {
         Position {
             database: 3,
             key: Bytes::from(number.to_string()),
+            slots: None,
         }
     }
 
@@ -283,6 +288,7 @@ mod tests {
         let large = Position {
             database: 0,
             key: Bytes::from(vec![0; ENTRY_BYTES_MAX]),
+            slots: None,
         };
         let large_cursor = cursors.keep(large.clone());
         assert_eq!(cursors.find(first.entry + 1), None);

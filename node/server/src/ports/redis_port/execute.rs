@@ -60,6 +60,8 @@ pub(super) struct Executed {
     pub(super) is_blocked: bool,
     /// Set if it went through the log.
     pub(super) position: Option<(LogIndex, Revision)>,
+    /// Its revision in its own shard, if that keeps a journal of pops.
+    pub(super) journaled: Option<Revision>,
 }
 
 impl Executed {
@@ -114,6 +116,7 @@ impl Call {
             reply: reply.encode(self.request.version).freeze(),
             is_blocked: false,
             position: None,
+            journaled: None,
         }
     }
 }

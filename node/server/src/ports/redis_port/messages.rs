@@ -11,7 +11,7 @@ use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
 use super::node::clients::Delivery;
-use super::node::cluster::topology::own_slots;
+use super::node::cluster::division::notified_slots;
 use super::run::parts::Parts;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 
@@ -84,8 +84,18 @@ fn is_for_others(parts: &Parts, message: &Reply) -> bool {
     notified_key(message).is_some_and(|(database, key)| {
         !parts.connection.login.may_read(key)
             || database.is_some_and(|database| !parts.connection.login.may_use(database))
-            || (parts.connection.is_cluster() && !own_slots(&parts.context).contains(&slot_of(key)))
+            || (parts.connection.is_cluster() && !is_notified_here(parts, key))
     })
+}
+
+/// Closes a client that may not listen at the node which has the key now.
+fn is_notified_here(parts: &Parts, key: &[u8]) -> bool {
+    let client = &parts.connection.client;
+    let Some(slots) = notified_slots(&parts.context, client) else {
+        client.kill();
+        return false;
+    };
+    slots.contains(&slot_of(key))
 }
 
 /// Whether the next message may be copied to the output.

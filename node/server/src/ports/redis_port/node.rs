@@ -15,14 +15,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::SyncMode;
 use kelp_redis::Reply;
-use kelp_redis::arguments::integer;
 use kelp_redis::command::Command;
 use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand, SlowCommand};
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
+use super::copies::known_copies;
 use super::peers::{ask_all, bytes_of, sum};
 use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
@@ -122,7 +121,8 @@ impl NodeCall {
                 Reply::bulks(context.master_names.iter().cloned().map(Bytes::from)),
             ]),
             ServerCommand::Role => role(context),
-            ServerCommand::Wait => copies(context, &self.arguments[1..])?,
+            // In a transaction it does not wait.
+            ServerCommand::Wait => known_copies(context, &self.client, &self.arguments)?.0,
         })
     }
 
@@ -178,30 +178,6 @@ fn role(context: &RedisContext) -> Reply {
             Reply::bulk("connect"),
             Reply::Integer(-1),
         ]
-    })
-}
-
-/// WAIT and WAITAOF: an acknowledged write is already on a majority.
-fn copies(context: &RedisContext, numbers: &[Bytes]) -> Result<Reply> {
-    if numbers.iter().try_fold(0, |_, number| integer(number))? < 0 {
-        return Err(Failure::of("ERR timeout is negative"));
-    }
-    let raft = &context.replica().raft;
-    let others = Reply::count(
-        raft.status()
-            .members
-            .values()
-            .filter(|member| member.voter)
-            .count()
-            / 2,
-    );
-    Ok(if numbers.len() == 2 {
-        others
-    } else {
-        Reply::Array(vec![
-            Reply::count(raft.sync_mode() == SyncMode::Always),
-            others,
-        ])
     })
 }
 

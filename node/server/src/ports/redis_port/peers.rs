@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::{
-    BusError, HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
-    REDIS_FEATURES, SendPermit,
+    BusError, HandleError, LogIndex, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply,
+    PeerRequest, REDIS_FEATURES, SendPermit,
 };
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
@@ -118,10 +118,15 @@ pub(super) async fn ask_all(
 }
 
 impl Registry {
-    /// Handles the message and returns the encoded reply.
-    pub(crate) fn answer_peer(&self, from: NodeId, mut body: Bytes) -> Result<Bytes, HandleError> {
+    /// Handles the message and returns the encoded reply. `copies` counts the replicas with an entry.
+    pub(crate) fn answer_peer(
+        &self,
+        from: NodeId,
+        mut body: Bytes,
+        copies: &dyn Fn(LogIndex) -> Option<usize>,
+    ) -> Result<Bytes, HandleError> {
         let answer = match Reply::decode(&mut body) {
-            Some(Reply::Array(items)) if body.is_empty() => self.handle(from, &items),
+            Some(Reply::Array(items)) if body.is_empty() => self.handle(from, &items, copies),
             _ => None,
         };
         let answer =
@@ -135,7 +140,12 @@ impl Registry {
         .encode())
     }
 
-    fn handle(&self, from: NodeId, items: &[Reply]) -> Option<Reply> {
+    fn handle(
+        &self,
+        from: NodeId,
+        items: &[Reply],
+        copies: &dyn Fn(LogIndex) -> Option<usize>,
+    ) -> Option<Reply> {
         match items {
             [Reply::Simple(name), Reply::Bulk(report)] if name == "used" => {
                 self.take_samples(report)
@@ -147,6 +157,14 @@ impl Registry {
             [Reply::Simple(name), endpoint] if name == "endpoint" => {
                 self.topology.note(from, endpoint)?;
                 Some(self.topology.own_endpoint())
+            }
+            [Reply::Simple(name), report @ ..] if name == "division" => {
+                self.topology.note_report(from, report)?;
+                Some(Reply::Array(self.topology.own_report().into()))
+            }
+            [Reply::Simple(name), Reply::Integer(index)] if name == "copies" => {
+                let count = copies(LogIndex::new(index.cast_unsigned()));
+                Some(count.map_or(Reply::Null, Reply::count))
             }
             [Reply::Simple(name), report] if name == "sentinel" => {
                 self.sentinel.exchange(from, report, self.clock.monotonic())

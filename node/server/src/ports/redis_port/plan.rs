@@ -58,6 +58,8 @@ pub(super) enum Place {
     Queued,
     Transaction(TransactionCommand),
     Publish(Topic, Turn),
+    /// WAIT and WAITAOF, which block if a majority is not enough.
+    Copies,
     Node(NodeCommand, Turn),
 }
 
@@ -239,6 +241,7 @@ fn own_place(command: &'static Command, arguments: &Arguments<'_>, facts: &Facts
         Route::Direct(direct) => direct_place(direct, facts),
         // MULTI does not wait for earlier commands, so a transaction can be pipelined.
         Route::Node(NodeCommand::Transaction(control)) => Place::Transaction(control),
+        Route::Node(NodeCommand::Server(ServerCommand::Wait)) => Place::Copies,
         Route::Node(node) => Place::Node(node, turn_of(node)),
     }
 }
@@ -290,9 +293,7 @@ fn turn_of(node: NodeCommand) -> Turn {
         NodeCommand::Client(GetName | Id | SetInfo | SetName)
         | NodeCommand::Cluster(ClusterCommand::KeySlot | ClusterCommand::NoEffect)
         | NodeCommand::Connection(ConnectionCommand::WhoAmI)
-        | NodeCommand::Server(
-            ServerCommand::LastSave | ServerCommand::Role | ServerCommand::Wait,
-        ) => Turn::AfterEarlier,
+        | NodeCommand::Server(ServerCommand::LastSave | ServerCommand::Role) => Turn::AfterEarlier,
         // So a pipeline of these needs few log entries. Messages still follow the reply.
         NodeCommand::Subscribe(_) => Turn::Between,
         // It may change the connection or report on it.

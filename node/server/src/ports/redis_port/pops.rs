@@ -8,6 +8,8 @@
 //!   |         '--------'-------------'-> the connection ends: the elements are put back
 //!   '-> the connection ends, or the deadline passes: it is not executed
 //! ```
+//!
+//! Apply decides where they go, from what has become of their key since the pop (docs/adr/0094).
 
 mod by_slot;
 mod inverse;
@@ -17,6 +19,8 @@ mod undelivered;
 
 use std::pin::pin;
 use std::time::Duration;
+
+use kelp_raft::{CommandReply, EXACT_FEATURES, Revision};
 
 use super::RedisContext;
 use super::node::clients::Client;
@@ -35,6 +39,12 @@ pub(super) const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
 /// Whether the clients that wait for a pop must be closed.
 pub(super) fn is_isolated(context: &RedisContext) -> bool {
     context.replica().leadership.leaderless_for() >= LEADERLESS_TIME_MAX
+}
+
+/// The revision by which apply finds what has become of the key of a pop in this shard.
+#[inline]
+pub(super) fn journaled(context: &RedisContext, reply: &CommandReply) -> Option<Revision> {
+    (context.replica().raft.features() >= EXACT_FEATURES).then_some(reply.revision)
 }
 
 /// Waits for a step of a pop, however long it takes. If the node becomes isolated meanwhile,

@@ -14,7 +14,7 @@ use super::execute::{Call, Executed};
 use super::held::pass_holds;
 use super::node::clients::Client;
 use super::outage::{WAIT_TIME_MAX, in_time, keeps_waiting, timed_out};
-use super::pops::outlast;
+use super::pops::{journaled, outlast};
 use super::shard::change_table;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::Result;
@@ -156,6 +156,7 @@ impl RedisContext {
                 ReplyStatus::NotFound | ReplyStatus::ConditionFalse
             ),
             position: Some((*index, reply.revision)),
+            journaled: journaled(self, reply),
         })
     }
 

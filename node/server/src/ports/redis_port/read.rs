@@ -121,7 +121,12 @@ impl ScanJob {
         (reached, keys): KeyPage,
         encoder: &mut RespEncoder<'_>,
     ) {
-        let cursor = reached.map(|key| self.registry.cursors.keep(Position { database, key }));
+        let position = reached.map(|key| Position {
+            database,
+            key,
+            slots: self.filter.slots.clone(),
+        });
+        let cursor = position.map(|position| self.registry.cursors.keep(position));
         let cursor = cursor.map_or(0, |cursor| cursor.number(self.cursor_form));
         encoder.array(2);
         encoder.bulk(cursor.to_string().as_bytes());

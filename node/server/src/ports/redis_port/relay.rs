@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
+use super::node::clients::Client;
 use super::pops::{Hold, LEADERLESS_TIME_MAX};
 use super::shard::settled_owner;
 use super::timeouts::REPLY_TIME_MAX;
@@ -66,6 +67,8 @@ pub(super) struct Relayed {
     origin: Origin,
     /// Whether its client has CLIENT NO-TOUCH on.
     pub(super) is_no_touch: bool,
+    /// The client whose WAIT must cover its writes.
+    pub(super) writer: Option<Arc<Client>>,
     /// Those who wait until its popped elements are delivered or put back.
     pub(super) holds: Vec<Hold>,
     calls: VecDeque<Pending>,
@@ -90,6 +93,7 @@ impl Relayed {
         Self {
             context: Arc::clone(context),
             origin,
+            writer: None,
             holds: Vec::new(),
             calls: VecDeque::new(),
             exchange: None,
@@ -247,9 +251,20 @@ impl Relayed {
             self.lease = Some(Lease::of(port, relay, shard, end).await?);
         }
         let count = self.round_count(shard);
+        if let Some(writer) = &self.writer
+            && !self.calls.range(..count).all(|own| own.nature.only_reads())
+        {
+            writer.written.add([shard]);
+        }
         let mut number = self.lease.as_mut().map(|lease| lease.take(count));
         let waited = self.blocks_since.map_or(Duration::ZERO, |at| at.elapsed());
-        let mut out = Preamble::of(&self.calls[0].call, number, waited, self.is_no_touch).encode();
+        let mut preamble = Preamble::of(&self.calls[0].call, number, waited, self.is_no_touch);
+        preamble.wants_revisions = number.is_some()
+            && self
+                .calls
+                .range(..count)
+                .any(|own| own.nature == Nature::Pop);
+        let mut out = preamble.encode();
         let exchange = self.exchange.as_mut().expect("it has connected");
         let mut is_movable = true;
         for own in self.calls.range_mut(..count) {

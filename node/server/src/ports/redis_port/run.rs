@@ -198,6 +198,7 @@ impl Runners {
                 self.log.note_publish(mark.slot);
                 node::publish(parts, mark, turn, command, topic, &words);
             }
+            Place::Copies => blocking::count_copies(parts, mark, words),
             Place::Node(node, turn) => parts.in_turn(mark, turn, move |parts| {
                 parts.hand_to(move |own: &mut NodeCommands, parts| {
                     own.start(parts, mark, turn, command, node, words);

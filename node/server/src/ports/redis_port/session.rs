@@ -9,6 +9,7 @@
 
 mod ahead;
 mod dispatch;
+mod given_away;
 mod guard;
 mod obstacles;
 mod rights;
@@ -16,6 +17,7 @@ mod sentinel_mode;
 mod sizes;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kelp_raft::{ReadError, StateView, copy_step};
 use kelp_seams::Monotonic;
@@ -343,6 +345,13 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
+    /// Sets the number of the division of the slots at the time when its client connected.
+    pub(super) fn knowing(self, division: Option<u64>) -> Self {
+        let known = &self.parts.connection.client.division;
+        known.store(division.unwrap_or(0), Ordering::Relaxed);
+        self
+    }
+
     pub(super) fn new(
         context: Arc<RedisContext>,
         caller: Caller,

@@ -5,7 +5,7 @@ mod shared_message;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use crate::observe::MemoryMetrics;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::Failure;
+use crate::ports::redis_port::copies::WrittenShards;
 pub(crate) use shared_message::SharedMessage;
 
 /// A client with this many bytes of unsent messages is closed, as in Redis.
@@ -42,6 +43,9 @@ pub(crate) struct Client {
     pub(crate) id: u64,
     pub(crate) address: SocketAddr,
     pub(crate) listener: SocketAddr,
+    pub(crate) written: WrittenShards,
+    /// On the cluster-mode port: the number of the division of the slots that it surely knows.
+    pub(crate) division: AtomicU64,
     since: Monotonic,
     mailbox: Arc<Mailbox>,
     is_killed: AtomicBool,
@@ -148,6 +152,8 @@ impl Clients {
             id,
             address: addresses.client,
             listener: addresses.listener,
+            written: WrittenShards::default(),
+            division: AtomicU64::new(0),
             since,
             mailbox,
             is_killed: AtomicBool::new(false),

@@ -4,6 +4,7 @@
 //! divide the listings that clients request from every node.
 
 pub(crate) mod describe;
+pub(crate) mod division;
 mod slot_statistics;
 pub(crate) mod topology;
 
@@ -24,7 +25,8 @@ use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::long_trial::{walk_permit, within_memory};
 use crate::ports::redis_port::read::{keys, records};
 use describe::{cluster_id_of, cluster_info, cluster_nodes, cluster_shards, cluster_slots};
-use topology::{own_slots, served_slots};
+use division::{agreed, listed_slots, note_shown};
+use topology::served_slots;
 
 pub(crate) use topology::{Topology, follow_peers};
 
@@ -42,6 +44,7 @@ impl NodeCall {
             ));
         }
         let (context, arguments) = (&self.context, &self.arguments);
+        let shown = |_: &Reply| note_shown(context, &self.client);
         match command {
             ClusterCommand::NoEffect => Ok(Reply::ok()),
             ClusterCommand::SlotStatistics => slot_statistics::reply(&self).await,
@@ -62,17 +65,16 @@ impl NodeCall {
                 }
             }
             ClusterCommand::Info => Ok(cluster_info(context).await),
-            ClusterCommand::Nodes => cluster_nodes(context).await,
-            ClusterCommand::Shards => cluster_shards(context).await,
-            ClusterCommand::Slots => cluster_slots(context).await,
+            ClusterCommand::Nodes => cluster_nodes(context).await.inspect(shown),
+            ClusterCommand::Shards => cluster_shards(context).await.inspect(shown),
+            ClusterCommand::Slots => cluster_slots(context).await.inspect(shown),
         }
     }
 
     /// KEYS, within the slots of this node.
     pub(crate) async fn own_keys(self) -> Result<Reply> {
-        let UserView { view, rights } = self.view().await?;
+        let (UserView { view, rights }, slots) = self.listing().await?;
         let pattern = Glob::new(&self.arguments[1]);
-        let slots = own_slots(&self.context);
         let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
         let _permit = walk_permit(&self.context).await?;
         within_memory(&self.context, Reply::bytes, filter).await
@@ -80,11 +82,17 @@ impl NodeCall {
 
     /// DBSIZE, within the slots of this node.
     pub(crate) async fn own_size(self) -> Result<Reply> {
-        let UserView { view, rights } = self.view().await?;
+        let (UserView { view, rights }, slots) = self.listing().await?;
         let context = &self.context;
-        let count = KeyCount::new(&context.replica().raft, view, rights, 0)
-            .within_slots(own_slots(context));
+        let count = KeyCount::new(&context.replica().raft, view, rights, 0).within_slots(slots);
         context.on_disk(move || count.run()).await.map(Reply::count)
+    }
+
+    /// A view, and the slots that this node lists in it.
+    async fn listing(&self) -> Result<(UserView, Range<usize>)> {
+        agreed(&self.context).await?;
+        let view = self.view().await?;
+        Ok((view, listed_slots(&self.context, &self.client)?))
     }
 
     /// A view of database 0, the only one in cluster mode.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::Revision;
 use kelp_raft::access::Credential;
 use kelp_raft::shard::Target;
 use kelp_redis::{Reply, Request};
@@ -21,7 +22,7 @@ use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::apply_failure;
-use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::shard::outcome_at_owner;
 use crate::ports::relay::{Fate, execute_once};
@@ -40,13 +41,14 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(2);
 pub(in crate::ports::redis_port) struct Popped {
     pop: SentPop,
     reply: Bytes,
+    journaled: Option<Revision>,
 }
 
 /// Carries a reply from a task to its session, and puts its elements back if it is dropped.
 pub(in crate::ports::redis_port) struct PutBack {
     pub(crate) context: Arc<RedisContext>,
     pub(crate) call: Arc<Call>,
-    pub(crate) reply: Option<Bytes>,
+    pub(crate) executed: Option<Executed>,
 }
 
 /// The pops of a connection that has ended.
@@ -70,11 +72,16 @@ pub(in crate::ports::redis_port) struct PutBacks(watch::Sender<()>);
 
 impl Popped {
     /// Returns `None` if there would be nothing to put back, or if that is for the relaying node.
-    pub(in crate::ports::redis_port) fn of(pop: impl Into<SentPop>, reply: &Bytes) -> Option<Self> {
+    pub(in crate::ports::redis_port) fn of(
+        pop: impl Into<SentPop>,
+        reply: &Bytes,
+        journaled: Option<Revision>,
+    ) -> Option<Self> {
         let pop = pop.into();
         pop.owns_elements(reply).then(|| Self {
             pop,
             reply: reply.clone(),
+            journaled,
         })
     }
 
@@ -94,8 +101,13 @@ impl Popped {
             database, request, ..
         } = &*self.pop.into_call();
         let reply = Reply::decode(&mut self.reply).unwrap_or(Reply::Null);
-        for command in inverse(&request.commands[0], &reply) {
-            let command = [vec!["kelp.put-back".into()], command].concat();
+        let mut head = vec![Bytes::from("kelp.put-back")];
+        if let Some(revision) = self.journaled {
+            head.extend(["after".into(), revision.get().to_string().into()]);
+        }
+        for push in inverse(&request.commands[0], &reply) {
+            let target = Target::of_key(*database, &push[1]);
+            let command = [head.clone(), push].concat();
             let call = Call {
                 database: *database,
                 request: Request::command(command, request.version),
@@ -103,7 +115,7 @@ impl Popped {
                 credential: Credential::Node,
                 number: None,
             };
-            if let Err(error) = push_chunk(context, &call).await {
+            if let Err(error) = push_chunk(context, &call, target).await {
                 warn_of_loss(&error);
             }
         }
@@ -112,8 +124,9 @@ impl Popped {
 
 impl Drop for PutBack {
     fn drop(&mut self) {
-        let reply = self.reply.take();
-        if let Some(popped) = reply.and_then(|reply| Popped::of(&self.call, &reply)) {
+        if let Some(executed) = self.executed.take()
+            && let Some(popped) = Popped::of(&self.call, &executed.reply, executed.journaled)
+        {
             popped.put_back(&self.context);
         }
     }
@@ -145,7 +158,7 @@ impl Abandoned {
             if let Completion::Written { token, outcome } = completion
                 && let Some((slot, pop)) = self.waiting.remove(&token)
                 && let Ok(executed) = context.executed(outcome, Purpose::Detached).await
-                && let Some(popped) = Popped::of(pop, &executed.reply)
+                && let Some(popped) = Popped::of(pop, &executed.reply, executed.journaled)
             {
                 self.popped.insert(slot, popped);
             }
@@ -182,11 +195,11 @@ impl PutBacks {
 }
 
 /// Executes the push at most once: it is repeated only when it was surely not executed.
-async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
+async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Result<()> {
     let clock = &context.port.clock;
     let end = clock.monotonic() + RETRY_TIME_MAX;
     loop {
-        if let Some(result) = push_elsewhere(context, call).await {
+        if let Some(result) = push_elsewhere(context, call, target).await {
             return result;
         }
         let outcome = outcome_at_owner(context, call, Purpose::Detached).await?;
@@ -199,8 +212,7 @@ async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
 }
 
 /// Pushes under a number. `None` if this shard has the key, or the other one takes no numbers.
-async fn push_elsewhere(context: &RedisContext, call: &Call) -> Option<Result<()>> {
-    let target = Target::of_key(call.database, &call.request.commands[0][2]);
+async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> Option<Result<()>> {
     let (command, _) = call.command(&context.replica().raft).ok()?;
     let pushed = async {
         loop {

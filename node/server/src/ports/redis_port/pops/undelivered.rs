@@ -89,7 +89,7 @@ mod tests {
         let [first, second, other, _unanswered, last] = [(); 5].map(|()| slots.open());
         for slot in [last, other, second, first] {
             if slot != other {
-                let popped = Popped::of(&call, &reply).unwrap();
+                let popped = Popped::of(&call, &reply, None).unwrap();
                 slots.undelivered_mut().insert(slot, popped);
             }
             slots.answer_with(slot, &mut output, reply.clone().into());

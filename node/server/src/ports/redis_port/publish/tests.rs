@@ -42,7 +42,9 @@ fn encoded(stream: &Stream) -> Bytes {
 }
 
 fn exchange(stream: &mut Stream, registry: &Registry) {
-    let reply = registry.answer_peer(SENDER, encoded(stream)).unwrap();
+    let reply = registry
+        .answer_peer(SENDER, encoded(stream), &|_| None)
+        .unwrap();
     let Some(Reply::Array(counts)) = Reply::decode(&mut PeerReply::decode(reply).unwrap().body)
     else {
         panic!("a batch is answered with counts");
@@ -55,7 +57,9 @@ fn a_resent_message_is_delivered_once() {
     let ((registry, client), mut stream) = (subscribed(), Stream::default());
     stream.push(message(1), None);
     crate::golden::check("redis_publish.bin", &encoded(&stream));
-    registry.answer_peer(SENDER, encoded(&stream)).unwrap();
+    registry
+        .answer_peer(SENDER, encoded(&stream), &|_| None)
+        .unwrap();
     stream.fail();
     assert!(
         stream.push(message(2), None).is_none(),
@@ -99,7 +103,11 @@ fn a_cut_batch_is_refused() {
     stream.push(message(1), None);
     let whole = encoded(&stream);
     for length in 0..whole.len() {
-        assert!(registry.answer_peer(SENDER, whole.slice(..length)).is_err());
+        assert!(
+            registry
+                .answer_peer(SENDER, whole.slice(..length), &|_| None)
+                .is_err()
+        );
     }
 }
 
@@ -120,7 +128,7 @@ fn send_entry(stream: &mut Stream, registry: &Registry, [base, entries]: [u64; 2
     );
     let batch = stream.batch(BatchForm::Counted, Boot::new(7), START);
     registry
-        .answer_peer(SENDER, batch.encode(RespVersion::V3).freeze())
+        .answer_peer(SENDER, batch.encode(RespVersion::V3).freeze(), &|_| None)
         .unwrap();
     stream.pop();
 }

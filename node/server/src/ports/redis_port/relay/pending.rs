@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::shard::Target;
-use kelp_raft::{CommandIdentity, ReplyStatus};
+use kelp_raft::{CommandIdentity, ReplyStatus, Revision};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Opcode, Route};
 use kelp_redis::table::Flag;
@@ -92,7 +92,7 @@ impl Nature {
         matches!(self, Self::BoundRead | Self::Write | Self::Pop)
     }
 
-    fn only_reads(self) -> bool {
+    pub(super) fn only_reads(self) -> bool {
         matches!(self, Self::Read | Self::BoundRead)
     }
 }
@@ -230,11 +230,32 @@ impl Pending {
         let State::Done(result) = self.state else {
             return None;
         };
-        Some(result.map(|reply| Executed {
-            reply,
-            is_blocked: false,
-            position: None,
+        Some(result.map(|reply| {
+            let (reply, journaled) = match self.nature {
+                Nature::Pop => split_revision(reply),
+                _ => (reply, None),
+            };
+            Executed {
+                reply,
+                is_blocked: false,
+                position: None,
+                journaled,
+            }
         }))
+    }
+}
+
+/// Separates the reply to a pop from the revision that its shard has put before it. No reply to a pop
+/// begins with an integer by itself.
+fn split_revision(reply: Bytes) -> (Bytes, Option<Revision>) {
+    let split = reply.strip_prefix(b"*2\r\n:").and_then(|rest| {
+        let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
+        let revision: i64 = str::from_utf8(digits).ok()?.parse().ok()?;
+        Some((reply.slice_ref(rest.get(2..)?), revision.cast_unsigned()))
+    });
+    match split {
+        Some((inner, revision)) => (inner, Some(Revision::new(revision))),
+        None => (reply, None),
     }
 }
 
@@ -269,7 +290,8 @@ pub(super) fn put_back_all(
                 warn_of_loss(&unknown);
             } else if let State::Done(Ok(reply)) = &pop.state
                 && pop.nature == Nature::Pop
-                && let Some(popped) = Popped::of(&pop.call, reply)
+                && let (reply, journaled) = split_revision(reply.clone())
+                && let Some(popped) = Popped::of(&pop.call, &reply, journaled)
             {
                 popped.push(&shared).await;
             }

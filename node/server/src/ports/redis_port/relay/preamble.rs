@@ -19,6 +19,8 @@ pub(crate) struct Preamble {
     pub(crate) version: RespVersion,
     pub(crate) is_transaction: bool,
     pub(crate) is_no_touch: bool,
+    /// Whether the reply to a numbered pop may come in a pair, behind its revision.
+    pub(super) wants_revisions: bool,
     /// That of the first command. Each further one has the next, and a transaction has only one.
     number: Option<CommandIdentity>,
     /// How long a blocking command has waited on other nodes.
@@ -34,6 +36,7 @@ pub(crate) struct Numbers {
     /// The slot of the newest command.
     pub(crate) slot: u64,
     pub(crate) waited: Duration,
+    pub(crate) wants_revisions: bool,
 }
 
 impl Preamble {
@@ -49,6 +52,7 @@ impl Preamble {
             is_transaction: first.request.is_transaction,
             // An older node opens a transaction only if no other flag is set.
             is_no_touch: is_no_touch && (number.is_some() || !first.request.is_transaction),
+            wants_revisions: false,
             number,
             waited,
         }
@@ -78,6 +82,7 @@ impl Preamble {
             },
             is_transaction: flags & 1 != 0,
             is_no_touch: flags & 2 != 0,
+            wants_revisions: flags & 4 != 0,
             number,
             waited: Duration::from_millis(millis),
         })
@@ -90,6 +95,7 @@ impl Preamble {
             first_slot: (!self.is_transaction).then_some(slot),
             slot,
             waited: self.waited,
+            wants_revisions: self.wants_revisions,
         })
     }
 
@@ -97,7 +103,9 @@ impl Preamble {
         let mut out = vec![
             self.database,
             (self.version == RespVersion::V3).into(),
-            u8::from(self.is_transaction) | u8::from(self.is_no_touch) << 1,
+            u8::from(self.is_transaction)
+                | u8::from(self.is_no_touch) << 1
+                | u8::from(self.wants_revisions) << 2,
         ];
         if let Some(number) = self.number {
             out.extend(number_bytes(number));
@@ -145,5 +153,11 @@ mod tests {
         assert_eq!(Preamble::decode(&bytes), Some(numbered));
         assert!((4..bytes.len()).all(|end| Preamble::decode(&bytes[..end]).is_none()));
         assert_eq!(numbered.numbers(10).unwrap().of(12).sequence, 7);
+        let of_pop = Preamble {
+            wants_revisions: true,
+            ..numbered
+        };
+        assert_eq!(of_pop.argument()[2], 4);
+        assert_eq!(Preamble::decode(&of_pop.argument()), Some(of_pop));
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_raft::{CommandReply, RELEASE_0_3_FEATURES, ReplyStatus};
 use kelp_redis::command::{Command, Group};
-use kelp_redis::route::{NodeCommand, Pop, Route};
+use kelp_redis::route::{NodeCommand, Pop, Route, ServerCommand};
 use kelp_redis::table::{Flag, Keys};
 use tokio::sync::oneshot;
 
@@ -32,6 +32,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::blocking::{Permits, wait_for_element};
 use crate::ports::redis_port::changes::changes;
 use crate::ports::redis_port::connection::{Input, blocking_bytes};
+use crate::ports::redis_port::copies::{known_copies, wait_for_copies};
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::{RunKey, Turn};
@@ -211,6 +212,19 @@ impl Blocking {
     }
 }
 
+/// Starts WAIT or WAITAOF. Later commands need not wait for one that a majority satisfies.
+pub(crate) fn count_copies(parts: &mut Parts, mut mark: Mark, words: Vec<Bytes>) {
+    match known_copies(&parts.context, &parts.connection.client, &words) {
+        Ok((_, false)) => {
+            mark.kind = RequestKind::Wait;
+            block(parts, mark, parts.connection.single_call(words), None);
+        }
+        known => parts.in_turn(mark, Turn::AfterEarlier, move |parts| {
+            parts.answer(mark, known.map(|(reply, _)| reply));
+        }),
+    }
+}
+
 /// Lets a command block after the earlier ones, in another shard if it is `relayed`.
 pub(crate) fn block(parts: &mut Parts, mark: Mark, call: Arc<Call>, relayed: Option<Box<Relayed>>) {
     parts.in_turn(mark, Turn::Alone, move |parts| {
@@ -233,7 +247,7 @@ fn block_now(parts: &mut Parts, mark: Mark, call: Arc<Call>, relayed: Option<Box
         Arc::clone(&parts.connection.client),
     );
     let route = mark.command.map(|command| command.route);
-    let is_watch = route == Some(Route::Node(NodeCommand::Changes));
+    let origin = parts.connection.origin();
     let relay = parts
         .connection
         .numbers
@@ -243,16 +257,24 @@ fn block_now(parts: &mut Parts, mark: Mark, call: Arc<Call>, relayed: Option<Box
     let work = async move {
         let executed = if let Some(relayed) = relayed {
             Box::pin(relayed.block(&client, &call, interrupted)).await?
-        } else if is_watch {
+        } else if route == Some(Route::Node(NodeCommand::Server(ServerCommand::Wait))) {
+            Box::pin(wait_for_copies(
+                &context,
+                &client,
+                &call,
+                origin,
+                interrupted,
+            ))
+            .await?
+        } else if route == Some(Route::Node(NodeCommand::Changes)) {
             changes(&context, &client, &call, interrupted).await?
         } else {
             wait_for_element(&context, &client, &call, permits, interrupted).await?
         };
-        let reply = executed.map(|executed| executed.reply);
         Ok(PutBack {
             context,
             call,
-            reply,
+            executed,
         })
     };
     parts.reply_alone(mark, work, unblocked);
@@ -279,8 +301,8 @@ fn unblocked(parts: &mut Parts, mark: Mark, result: Result<PutBack>) {
         _ if parts.connection.client.has_left() || parts.connection.client.is_killed() => {
             parts.close_unanswered(mark);
         }
-        Ok(mut guard) => match guard.reply.take() {
-            Some(reply) => deliver(parts, mark, &guard.call, reply),
+        Ok(mut guard) => match guard.executed.take() {
+            Some(done) => deliver(parts, mark, &guard.call, done.reply, done.journaled),
             None => parts.close_unanswered(mark),
         },
         Err(failure) if parts.connection.is_cluster() => parts.fail(mark, failure),

@@ -153,7 +153,7 @@ impl Log {
     ) -> Option<Footprint> {
         let footprint = self.footprint_of(parts, call.database, only_key(mark, call));
         let whole = &call.request;
-        if !whole.is_transaction && mark.bytes <= GROUPED_BYTES_MAX {
+        if !whole.is_transaction && !whole.reports_revision && mark.bytes <= GROUPED_BYTES_MAX {
             let mut request = self.take_buffer();
             let arguments = whole.commands[0].iter().map(|argument| &argument[..]);
             Request::encode_command(arguments, whole.version, whole.is_disk_full, &mut request);

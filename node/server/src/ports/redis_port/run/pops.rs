@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{ReplyStatus, is_digest};
+use kelp_raft::{ReplyStatus, Revision, is_digest};
 use kelp_seams::{ColdCollect, Monotonic};
 
 use super::parts::Parts;
@@ -17,7 +17,9 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pops::{Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated};
+use crate::ports::redis_port::pops::{
+    Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated, journaled,
+};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -52,7 +54,8 @@ impl Pops {
             WriteOutcome::Done { reply, .. }
                 if reply.status == ReplyStatus::Ok && !is_digest(reply) =>
             {
-                return deliver(parts, mark, pop, reply.value.clone());
+                let journaled = journaled(&parts.context, reply);
+                return deliver(parts, mark, pop, reply.value.clone(), journaled);
             }
             WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
             WriteOutcome::Done { .. } if parts.replies.slots.is_last(mark.slot) => {
@@ -136,9 +139,15 @@ pub(crate) fn is_pop(parts: &Parts, mark: Mark) -> bool {
 }
 
 /// Replies, and keeps the elements of a pop until the reply is written.
-pub(crate) fn deliver(parts: &mut Parts, mark: Mark, pop: impl Into<SentPop>, reply: Bytes) {
+pub(crate) fn deliver(
+    parts: &mut Parts,
+    mark: Mark,
+    pop: impl Into<SentPop>,
+    reply: Bytes,
+    journaled: Option<Revision>,
+) {
     if is_pop(parts, mark)
-        && let Some(popped) = Popped::of(pop, &reply)
+        && let Some(popped) = Popped::of(pop, &reply, journaled)
     {
         parts
             .replies
@@ -162,14 +171,14 @@ pub(crate) fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     parts.reply_alone(mark, work, finish_pop);
 }
 
-pub(crate) fn finish_pop(parts: &mut Parts, mark: Mark, result: Result<(PutBack, Executed)>) {
+pub(crate) fn finish_pop(parts: &mut Parts, mark: Mark, result: Result<PutBack>) {
     match result {
-        Ok((mut guard, executed)) => {
+        Ok(mut guard) => {
+            let executed = guard.executed.take().expect("it guards a result");
             if let Some((_, revision)) = executed.position {
                 parts.connection.recipient.tracking.note_own_write(revision);
             }
-            guard.reply = None;
-            deliver(parts, mark, &guard.call, executed.reply);
+            deliver(parts, mark, &guard.call, executed.reply, executed.journaled);
         }
         Err(error) => parts.answer(mark, Err(error)),
     }
@@ -180,13 +189,10 @@ pub(crate) fn guarded(
     context: Arc<RedisContext>,
     call: Arc<Call>,
     executed: Result<Executed>,
-) -> Result<(PutBack, Executed)> {
-    executed.map(|executed| {
-        let guard = PutBack {
-            context,
-            call,
-            reply: Some(executed.reply.clone()),
-        };
-        (guard, executed)
+) -> Result<PutBack> {
+    executed.map(|executed| PutBack {
+        context,
+        call,
+        executed: Some(executed),
     })
 }

@@ -112,6 +112,9 @@ impl Relay {
             }
             lanes.note(self.lane, command, slot, next_reply);
         }
+        if command.may_write() {
+            note_written(parts, plan.locality);
+        }
         self.prepare(parts, plan, incoming);
         Admitted::Yes
     }
@@ -343,6 +346,23 @@ impl Relay {
     }
 }
 
+/// Records the shards of a write, for WAIT. [`Relayed`] adds the one that a round goes to.
+fn note_written(parts: &Parts, locality: Locality) {
+    let written = &parts.connection.client.written;
+    match locality {
+        Locality::Here | Locality::MayMove => written.add_own(),
+        Locality::Elsewhere(_) => {}
+        Locality::Spread => {
+            let state = parts.context.replica().raft.shard_state();
+            written.add(
+                state
+                    .iter()
+                    .flat_map(|state| state.map.shards.keys().copied()),
+            );
+        }
+    }
+}
+
 /// The turn of a command for another shard.
 fn turn_in_shard(parts: &Parts, command: &Command, target: Target) -> Turn {
     if is_batched(command) {
@@ -382,6 +402,7 @@ fn relayed(parts: &Parts, mark: &mut Mark, target: Target, call: &Arc<Call>) -> 
 
 fn relayed_of(parts: &Parts) -> Relayed {
     let mut relayed = Relayed::new(&parts.context, parts.connection.origin());
+    relayed.writer = Some(Arc::clone(&parts.connection.client));
     relayed.is_no_touch = parts.connection.client.details().no_touch;
     relayed
 }

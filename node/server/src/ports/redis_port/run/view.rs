@@ -35,7 +35,6 @@ use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::mark::{Mark, Wait};
-use crate::ports::redis_port::node::cluster::topology::own_slots;
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
 use crate::ports::redis_port::replies::Replies;
@@ -438,10 +437,9 @@ fn check_served(parts: &Parts, read: &mut Read) -> Result<(), Target> {
             served.check_database(*database, Coverage::Cluster)
         }
         Read::Scan(database, job) => {
-            job.filter.slots = parts
-                .connection
-                .is_cluster()
-                .then(|| own_slots(&parts.context));
+            if let Some(slots) = &mut job.filter.slots {
+                slots.end = slots.end.min(served.slots().end);
+            }
             served.check_database(*database, parts.connection.coverage())
         }
     })

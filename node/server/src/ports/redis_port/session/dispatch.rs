@@ -4,11 +4,11 @@ use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
 use kelp_wire::{RespArguments, Status};
 
-use super::{guard, obstacles, rights, sentinel_mode};
+use super::{given_away, guard, obstacles, rights, sentinel_mode};
 use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::order::Turn;
-use crate::ports::redis_port::plan::{Passed, plan};
+use crate::ports::redis_port::plan::{Obstacle, Passed, plan};
 use crate::ports::redis_port::record::record;
 use crate::ports::redis_port::run::Runners;
 use crate::ports::redis_port::run::incoming::Incoming;
@@ -99,6 +99,11 @@ pub(super) fn start(
         Ok(plan) => plan,
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
+    if parts.connection.is_cluster()
+        && let Some(moved) = given_away::redirection(parts, incoming)
+    {
+        return obstacles::meet(runners, parts, incoming, Obstacle::Refused(moved));
+    }
     // Only a batch decides by the next command. Other turns are taken when the command starts.
     if has_shards {
         // Before the record: it may turn EVALSHA into the EVAL that is executed.

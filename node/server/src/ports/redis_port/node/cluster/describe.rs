@@ -67,6 +67,11 @@ pub(super) async fn cluster_nodes(context: &RedisContext) -> Result<Reply> {
 /// The node that clients are sent to for a slot, as in MOVED.
 pub(crate) async fn address_of(context: &RedisContext, slot: usize) -> Option<String> {
     ask_unknown_shards(context).await;
+    known_address_of(context, slot)
+}
+
+/// Like `address_of`, without asking other nodes.
+pub(crate) fn known_address_of(context: &RedisContext, slot: usize) -> Option<String> {
     let (node, endpoint, _) = slot_owners(context).find(|(.., slots)| slots.contains(&slot))?;
     let Endpoint { host, port } = endpoint.reaching(all_nodes(&context.replica().raft).get(&node));
     Some(format!("{host}:{port}"))

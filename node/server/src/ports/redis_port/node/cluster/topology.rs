@@ -1,19 +1,20 @@
 //! Which nodes have a cluster-mode port and answer, and how the slots are divided among them.
 //!
-//! Each node asks the others itself, so nodes may disagree briefly. No read or write of a key
-//! depends on it.
+//! Each node asks the others itself, so nodes may disagree briefly. Listings wait for that to end;
+//! the result of a read or write of a key does not depend on it.
 
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use kelp_raft::{BusError, NodeId, OPERATION_FEATURES};
+use kelp_raft::{BusError, EXACT_FEATURES, NodeId, OPERATION_FEATURES};
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::shard::Served;
 use kelp_seams::mutant;
 
+use super::division::{self, Division};
 use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
@@ -38,6 +39,9 @@ pub(crate) struct Topology {
     pub(crate) own: OnceLock<(SocketAddr, Endpoint)>,
     /// The endpoint of each peer's port, and its failed calls in a row.
     peers: Mutex<SmallMap<NodeId, (Option<Endpoint>, u8)>>,
+    /// The last fingerprint of each peer that reports its division.
+    fingerprints: Mutex<SmallMap<NodeId, u64>>,
+    pub(crate) division: Division,
 }
 
 impl Topology {
@@ -45,7 +49,28 @@ impl Topology {
     pub(crate) fn note(&self, peer: NodeId, endpoint: &Reply) -> Option<()> {
         let endpoint = Endpoint::from_reply(endpoint).ok()?;
         lock(&self.peers).insert(peer, (endpoint, 0));
+        lock(&self.fingerprints).remove(&peer);
         Some(())
+    }
+
+    /// Like `note`, for the result of `own_report`.
+    pub(crate) fn note_report(&self, peer: NodeId, report: &[Reply]) -> Option<()> {
+        let [endpoint, Reply::Integer(fingerprint)] = report else {
+            return None;
+        };
+        let endpoint = Endpoint::from_reply(endpoint).ok()?;
+        lock(&self.fingerprints).insert(peer, fingerprint.cast_unsigned());
+        lock(&self.peers).insert(peer, (endpoint, 0));
+        Some(())
+    }
+
+    pub(crate) fn own_report(&self) -> [Reply; 2] {
+        let fingerprint = self.division.fingerprint().cast_signed();
+        [self.own_endpoint(), Reply::Integer(fingerprint)]
+    }
+
+    pub(super) fn fingerprint_of(&self, peer: NodeId) -> Option<u64> {
+        lock(&self.fingerprints).get(&peer).copied()
     }
 
     pub(crate) fn own_endpoint(&self) -> Reply {
@@ -131,21 +156,33 @@ pub(super) async fn ask_unknown_shards(context: &RedisContext) {
 
 async fn ask_for_port(context: &RedisContext, node: NodeId) {
     let topology = &context.registry().topology;
+    let [endpoint, fingerprint] = topology.own_report();
+    let body = Reply::Array(vec![Reply::simple("division"), endpoint, fingerprint]);
+    let noted = match call_since(context, EXACT_FEATURES, node, &body).await {
+        Ok(Reply::Array(report)) => topology.note_report(node, &report),
+        Err(BusError::Outdated) => {
+            let endpoint = ask_older_node(context, node).await;
+            endpoint.and_then(|endpoint| topology.note(node, &endpoint))
+        }
+        _ => None,
+    };
+    if noted.is_none() {
+        let mut peers = lock(&topology.peers);
+        let (_, failures) = peers.get_or_default(node);
+        *failures = failures.saturating_add(1);
+    }
+}
+
+/// The endpoint of a node that reports no division.
+async fn ask_older_node(context: &RedisContext, node: NodeId) -> Option<Reply> {
+    let topology = &context.registry().topology;
     let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
-    let answer = match call_since(context, OPERATION_FEATURES, node, &body).await {
+    match call_since(context, OPERATION_FEATURES, node, &body).await {
         Err(BusError::Outdated) => {
             let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
             call_node(context, node, &body).await
         }
         answer => answer.ok(),
-    };
-    if answer
-        .and_then(|address| topology.note(node, &address))
-        .is_none()
-    {
-        let mut peers = lock(&topology.peers);
-        let (_, failures) = peers.get_or_default(node);
-        *failures = failures.saturating_add(1);
     }
 }
 
@@ -172,12 +209,16 @@ pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
     let mut turn = 0;
     loop {
         let (mut asked, mut foreign) = (other_members(&context), other_nodes(&context));
-        lock(&context.registry().topology.peers).retain(|node, _| foreign.contains(node));
+        let topology = &context.registry().topology;
+        lock(&topology.peers).retain(|node, _| foreign.contains(node));
+        lock(&topology.fingerprints).retain(|node, _| foreign.contains(node));
+        division::follow(&context);
         foreign.retain(|node| !asked.contains(node));
         turn = (turn + FOREIGN_COUNT_MAX) % foreign.len().max(1);
         foreign.rotate_left(turn);
         asked.extend(foreign.into_iter().take(FOREIGN_COUNT_MAX));
         task::join_few(asked.into_iter().map(|node| ask_for_port(&context, node))).await;
+        division::follow(&context);
         context.replica().raft.ticks().next(PERIOD).await;
     }
 }

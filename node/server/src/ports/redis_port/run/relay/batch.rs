@@ -43,7 +43,7 @@ impl Batch {
             match result {
                 Ok(executed) => {
                     bytes += executed.reply.len();
-                    deliver(parts, mark, &call, executed.reply);
+                    deliver(parts, mark, &call, executed.reply, executed.journaled);
                 }
                 Err(failure) => self.fail(parts, lanes.as_deref_mut(), mark, failure),
             }

@@ -1,5 +1,6 @@
 //! Starts SCAN from its cursor.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,9 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::cursors::{self, Cursor, Form};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::node::cluster::topology::own_slots;
+use crate::ports::redis_port::node::clients::Client;
+use crate::ports::redis_port::node::cluster::division::{OUTDATED, agreed, listed_slots};
+use crate::ports::redis_port::node::cluster::topology::served_slots;
 use crate::ports::redis_port::read::{KeyFilter, Read, ScanJob};
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::relay::Spread;
@@ -23,6 +26,9 @@ const CURSOR_DEADLINE: Duration = Duration::from_secs(1);
 /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
 pub(crate) fn scan(parts: &mut Parts, mark: Mark, arguments: &[Bytes]) {
     let (cursor, mut job) = match scan_options(parts, arguments) {
+        Ok((cursor, job)) if parts.connection.is_cluster() => {
+            return scan_own_slots(parts, mark, cursor, job);
+        }
         Ok((0, job)) => return read(parts, mark, Read::Scan(parts.connection.database, job)),
         Ok(options) => options,
         Err(error) => return parts.answer(mark, Err(error)),
@@ -36,6 +42,44 @@ pub(crate) fn scan(parts: &mut Parts, mark: Mark, arguments: &[Bytes]) {
         job.filter.after = last;
         read(parts, mark, Read::Scan(parts.connection.database, job));
     });
+}
+
+/// Like `scan`, on the cluster-mode port.
+fn scan_own_slots(parts: &mut Parts, mark: Mark, cursor: u64, mut job: Box<ScanJob>) {
+    let (context, client) = (
+        Arc::clone(&parts.context),
+        Arc::clone(&parts.connection.client),
+    );
+    let cursor = (cursor != 0).then(|| Cursor::from_number(cursor, job.cursor_form));
+    let work = async move {
+        job.filter.slots = Some(scanned_slots(&context, &client, cursor).await?);
+        if let Some(cursor) = cursor {
+            job.filter.after = last_key(context, 0, cursor).await;
+        }
+        Ok(job)
+    };
+    parts.alone(mark, work, move |parts, job| match job {
+        Ok(job) => read(parts, mark, Read::Scan(0, job)),
+        Err(error) => parts.refuse(mark, error),
+    });
+}
+
+/// A scan keeps the slots that it began with, so that it adds up with those of the other nodes.
+async fn scanned_slots(
+    context: &RedisContext,
+    client: &Client,
+    cursor: Option<Cursor>,
+) -> Result<Range<usize>> {
+    let own = cursor.filter(|cursor| cursor.node == context.node());
+    match own.and_then(|cursor| context.registry().cursors.find(cursor.entry)?.slots) {
+        Some(slots) if slots.end <= served_slots(context).end => Ok(slots),
+        // A split has taken some of them.
+        Some(_) => Err(OUTDATED),
+        None => {
+            agreed(context).await?;
+            listed_slots(context, client)
+        }
+    }
 }
 
 /// Like `scan`, with a page from each shard.
@@ -73,13 +117,7 @@ fn scan_options(parts: &Parts, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>
     let job = ScanJob {
         registry,
         cursor_form: Form::at_features(parts.context.replica().raft.features()),
-        filter: KeyFilter {
-            slots: parts
-                .connection
-                .is_cluster()
-                .then(|| own_slots(&parts.context)),
-            ..KeyFilter::parse(&arguments[2..])?
-        },
+        filter: KeyFilter::parse(&arguments[2..])?,
     };
     Ok((cursor, Box::new(job)))
 }

@@ -1,0 +1,46 @@
+//! Sends MOVED to a cluster client that still takes this node for the owner of a slot.
+//!
+//! One redirection makes a client read the slots again, so a connection gets it for one slot only.
+//! That slot stays refused: a later command of a pipeline must not overtake the one that is sent again.
+
+use kelp_redis::cluster::slot_of;
+use kelp_redis::shard::has_only_one_key;
+use kelp_redis::table::Flag;
+
+use crate::ports::failure::Failure;
+use crate::ports::redis_port::node::cluster::describe::known_address_of;
+use crate::ports::redis_port::run::incoming::Incoming;
+use crate::ports::redis_port::run::parts::Parts;
+
+/// The MOVED for a command on the cluster-mode port, if it gets one.
+#[inline(never)]
+pub(super) fn redirection(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Option<Failure> {
+    let (division, command) = (
+        &parts.context.registry().topology.division,
+        incoming.command,
+    );
+    if !division.has_given_away() || command.has(Flag::PubSub) {
+        return None;
+    }
+    let connection = &mut parts.connection;
+    let redirected = connection
+        .redirected_slot
+        .filter(|slot| division.redirects(*slot));
+    let may_begin = !connection.transaction.is_open();
+    let is_refused = |slot: &usize| match redirected {
+        Some(own) => own == *slot,
+        None => may_begin && division.redirects(*slot),
+    };
+    let slot = if has_only_one_key(command) {
+        Some(slot_of(incoming.arguments.first())).filter(is_refused)
+    } else {
+        let keys = command.keys_of(incoming.arguments.words());
+        let mut slots = keys.iter().map(|key| slot_of(key));
+        // Only this node can execute a command for several slots.
+        let first = slots.next().filter(is_refused)?;
+        slots.all(|slot| slot == first).then_some(first)
+    }?;
+    connection.redirected_slot = Some(slot);
+    let address = known_address_of(&parts.context, slot)?;
+    Some(Failure::new(format!("MOVED {slot} {address}")))
+}
