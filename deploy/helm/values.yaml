@@ -28,7 +28,6 @@ storage:
 # Options of `kelp start`, as in a configuration file.
 config:
   auth: true
-  resp_outage: reconnect
 
 certificates:
   # helm: made at the installation, for ten years. secret: yours. cert-manager: issued and renewed by it.

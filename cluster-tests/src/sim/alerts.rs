@@ -112,6 +112,7 @@ fn usual(plan: &Plan) -> super::setup::Knobs {
         tick: Duration::from_millis(4),
         wire: false,
         client_tls: false,
+        resp_outage: kelp_server::node::RespOutage::Errors,
         timing: Timing::default(),
         database: DatabaseOptions {
             scrub_interval: None,

@@ -278,6 +278,7 @@ impl SimNode {
         let mut extras = NodeExtras::default();
         extras.holds_upgrade = self.setup.knobs.holds_upgrade;
         extras.resp_order = self.setup.knobs.resp_order;
+        extras.resp_outage = self.setup.knobs.resp_outage;
         let schedule = lock(&self.setup.backups).clone();
         extras.backups = schedule.map(|own| own.of_node(options.cluster, self.id, &seams));
         machine.spawn(run_node(

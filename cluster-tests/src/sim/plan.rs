@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::features::KNOWN_FEATURES;
-use kelp_server::node::{EntryLimits, RespOrder};
+use kelp_server::node::{EntryLimits, RespOrder, RespOutage};
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;
@@ -214,6 +214,9 @@ impl Plan {
     /// The plan of `seed`.
     pub fn of(seed: u64) -> Self {
         let mut plan = Self::general(seed);
+        plan.knobs.resp_outage = *SimRng::new(seed)
+            .fork("outage")
+            .pick(&[RespOutage::Errors, RespOutage::Reconnect]);
         if SimRng::new(seed)
             .fork("has redis workload")
             .chance(REDIS_PERMILLE)
@@ -350,6 +353,8 @@ fn knobs(rng: &SimRng) -> Knobs {
         features: KNOWN_FEATURES,
         holds_upgrade: false,
         resp_order: RespOrder::default(),
+        // Scripts demand each reply within a fixed time.
+        resp_outage: RespOutage::Errors,
         entries: entries(rng),
         disk_speed: *rng.pick(&[DiskSpeed::FAST, DiskSpeed::FAST, DiskSpeed::SLOW]),
         drift_ppm_max: *rng.pick(&[0, 100, 500, 10_000]),
@@ -395,4 +400,19 @@ fn workloads(rng: &SimRng) -> Vec<String> {
     rng.shuffle(&mut names);
     let count = 1 + rng.index(3);
     names.into_iter().take(count).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::shards::ShardRun;
+
+    #[test]
+    fn the_first_seeds_have_both_outage_modes_also_with_shards() {
+        for plan in [Plan::of, |seed| ShardRun::Split.plan(seed)] {
+            let modes: Vec<_> = (1..=20).map(|seed| plan(seed).knobs.resp_outage).collect();
+            assert!(modes.contains(&RespOutage::Errors));
+            assert!(modes.contains(&RespOutage::Reconnect));
+        }
+    }
 }

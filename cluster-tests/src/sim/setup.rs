@@ -10,7 +10,9 @@ use std::time::Duration;
 use kelp_raft::{
     ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
 };
-use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, RespOrder, TelemetryMode};
+use kelp_server::node::{
+    EntryLimits, NodeLimits, NodeOptions, RespOrder, RespOutage, TelemetryMode,
+};
 use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
 
@@ -83,6 +85,8 @@ pub struct Knobs {
     pub holds_upgrade: bool,
     /// The option `resp_order`.
     pub resp_order: RespOrder,
+    /// The option `resp_outage`.
+    pub resp_outage: RespOutage,
     /// Limits on log entries in flight.
     pub entries: EntryLimits,
     /// How fast disks are between faults.

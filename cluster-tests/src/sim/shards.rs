@@ -37,7 +37,7 @@ mod upgrade;
 use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
-use kelp_server::node::{EntryLimits, RespOrder};
+use kelp_server::node::{EntryLimits, RespOrder, RespOutage};
 
 use super::backups::Schedule;
 use super::plan::Plan;
@@ -99,6 +99,10 @@ impl ShardRun {
                 let rng = SimRng::new(seed).fork("relay");
                 knobs.resp_order = *rng.pick(&[RespOrder::Connection, RespOrder::Slot]);
                 knobs.holds_upgrade = rng.chance(HELD_PERMILLE);
+                // These seeds end without a script.
+                if self == Self::Split && seed % 10 >= 6 {
+                    knobs.resp_outage = RespOutage::Reconnect;
+                }
             }
             Self::Suspension => knobs.holds_upgrade = seed.is_multiple_of(2),
             Self::Backups => {}

@@ -76,7 +76,7 @@ fn increment(node: &mut String, count: &mut u64) {
     let reply = redis_line(node, "INCR foo").expect("the node answers");
     if let Some(owner) = reply.strip_prefix("-MOVED 12182 ") {
         owner.clone_into(node);
-    } else if !reply.starts_with("-TRYAGAIN") {
+    } else if !reply.starts_with("-LOADING") {
         *count += 1;
         assert_eq!(reply, format!(":{count}"));
     }

@@ -96,7 +96,7 @@ fn both_rdb_files_have_one_moment_and_need_the_right_to_back_up() {
     // A node serves four copies at a time, and a client that leaves gives its place back.
     let waiting: Vec<_> = (0..5).map(|_| sync(&resp, "PING")).collect();
     assert!(
-        waiting[4].1.starts_with("-TRYAGAIN 4 backups"),
+        waiting[4].1.starts_with("-LOADING 4 backups"),
         "{}",
         waiting[4].1
     );

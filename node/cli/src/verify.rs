@@ -182,6 +182,8 @@ pub(super) fn run(args: &VerifyArgs, context: Context<'_>) -> Result<Exit, Failu
     }
     let mut options = args.options(is_own, has_endpoints)?;
     options.output = args.client.output().or(above.output()).unwrap_or_default();
+    // The nodes inherit the variable.
+    options.outage = (context.environment)("KELP_RESP_OUTAGE").filter(|mode| !mode.is_empty());
     let existing = (!is_own)
         .then(|| args.existing(has_endpoints, context, &mut options.target))
         .transpose()?;
@@ -223,6 +225,7 @@ impl VerifyArgs {
         Ok(Options {
             nodes: self.nodes.unwrap_or(3),
             shards,
+            outage: None,
             stress,
             time,
             rate: self.rate,

@@ -28,8 +28,8 @@ pub struct RedisError {
     pub executed: Executed,
 }
 
-/// A node says `INDOUBT` when it cannot tell whether a command was executed. All its other errors
-/// mean that it was not. Of another server, only the known refusals do.
+/// A node says `INDOUBT`, or closes, when it cannot tell whether a command was executed. All its other
+/// errors mean that it was not. Of another server, only the known refusals do.
 fn executed_despite(error: &str, target: &Target) -> Executed {
     if error.starts_with("INDOUBT ") || !target.is_kelp() && !target.is_refusal(error) {
         Executed::Unknown

@@ -14,18 +14,18 @@ use crate::tls_transport::TlsTransport;
 pub type Addresses = Arc<dyn Fn(NodeId) -> String + Send + Sync>;
 
 /// The starts of Kelp's errors that faults cause, and that mean "not executed".
-const KELP_REFUSALS: [&str; 5] = [
+const KELP_REFUSALS: [&str; 6] = [
     "CLUSTERDOWN ",
     "ERR this node cannot read its storage",
     "EXECABORT ",
+    "LOADING ",
     "OOM ",
     "TRYAGAIN ",
 ];
 
 /// The further ones of Redis. Its scripts are lost in a restart.
-const REDIS_REFUSALS: [&str; 7] = [
+const REDIS_REFUSALS: [&str; 6] = [
     "BUSY ",
-    "LOADING ",
     "MASTERDOWN ",
     "MISCONF ",
     "NOREPLICAS ",

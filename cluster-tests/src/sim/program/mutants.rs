@@ -104,6 +104,8 @@ fn search(mutant: &Mutant, options: &Options) -> anyhow::Result<Search> {
         broken: Vec::new(),
     };
     let mut options = options.clone();
+    // Errors have a deadline and name the outcome, so more checks apply to them.
+    options.outage.get_or_insert_with(|| "errors".to_owned());
     match mutant.needs {
         Needs::Scenario(scenario) => options.scenario = Some(scenario.to_owned()),
         Needs::Shards(shards) => options.shards = Some(shards),

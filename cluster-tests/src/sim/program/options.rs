@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Parser, ValueEnum};
+use kelp_server::node::RespOutage;
 
 use crate::sim::backups;
 use crate::sim::plan::{FaultKind, Plan};
@@ -98,6 +99,9 @@ pub(super) struct Options {
     /// Use this number of nodes instead of the seed's choice.
     #[arg(long)]
     pub(super) nodes: Option<u16>,
+    /// Use this `resp_outage` instead of the seed's choice.
+    #[arg(long, value_parser = ["errors", "reconnect"])]
+    pub(super) outage: Option<String>,
 }
 
 impl Options {
@@ -135,6 +139,11 @@ impl Options {
         if let Some(nodes) = self.nodes {
             plan.knobs.nodes = nodes;
         }
+        match self.outage.as_deref() {
+            Some("errors") => plan.knobs.resp_outage = RespOutage::Errors,
+            Some(_) => plan.knobs.resp_outage = RespOutage::Reconnect,
+            None => {}
+        }
         Ok(plan)
     }
 
@@ -163,6 +172,7 @@ impl Options {
         add("workloads", self.workloads.as_ref().map(names));
         add("chaos-ms", self.chaos_ms.map(|time| time.to_string()));
         add("nodes", self.nodes.map(|nodes| nodes.to_string()));
+        add("outage", self.outage.clone());
         arguments.extend(self.backups.then(|| "--backups".to_owned()));
         arguments
     }

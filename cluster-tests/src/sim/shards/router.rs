@@ -17,7 +17,7 @@ use crate::sim::{Host, SimRng};
 const REDIRECTIONS_MAX: usize = 4;
 
 /// The errors that faults and splits explain, and that mean "not executed".
-const REFUSALS: [&str; 3] = ["MOVED ", "TRYAGAIN ", "CLUSTERDOWN "];
+const REFUSALS: [&str; 4] = ["MOVED ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING "];
 
 pub(super) struct Router {
     pub(super) board: Arc<Board>,
@@ -177,11 +177,13 @@ impl Router {
                 reply => Ok(reply),
             };
         }
-        // The node closes after a relayed write in doubt.
-        if !answers
-            .iter()
-            .any(|answer| matches!(answer, Err(Unserved::Unknown(_))))
-        {
+        // The node closes after a relayed write in doubt, and libraries do after LOADING.
+        let ends = |answer: &Answer| match answer {
+            Ok(_) => false,
+            Err(Unserved::Refused(text)) => text.starts_with("LOADING "),
+            Err(Unserved::Unknown(_)) => true,
+        };
+        if !answers.iter().any(ends) {
             self.connections.insert(node, connection);
         }
         answers

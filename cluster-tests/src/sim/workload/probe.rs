@@ -8,6 +8,7 @@ use std::time::Duration;
 use kelp_client::{CallError, Connection};
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_server::node::RespOutage;
 use kelp_wire::Status;
 use kelp_workloads::{ClientHost, Env, RedisConnection, RespValue, put_or_get};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -29,7 +30,7 @@ const DEADLINE: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs
 /// The deadline of a request that must succeed. It allows for slow disks.
 const SERVICE_DEADLINE: Duration = Duration::from_secs(3);
 
-/// The manual promises a Redis client a reply within this time.
+/// With `resp_outage = "errors"`, the manual promises a Redis client a reply within this time.
 const REDIS_DEADLINE: Duration = Duration::from_millis(2_500);
 
 /// Time for the network: a request and its reply may together be lost three times.
@@ -92,12 +93,17 @@ impl Probe {
         }
     }
 
-    /// Reads and writes until the clients stop. Any reply in time will do.
-    pub(in crate::sim) async fn time_replies(mut self, unanswered: impl Fn(Unanswered)) {
+    /// Reads and writes until the clients stop. Any reply in time will do. With
+    /// [`RespOutage::Reconnect`], only the client port has a deadline.
+    pub(in crate::sim) async fn time_replies(
+        mut self,
+        outage: RespOutage,
+        unanswered: impl Fn(Unanswered),
+    ) {
         let (stopped, rng) = (self.env.stopped(), self.env.rng().clone());
         while !*stopped.borrow() {
             let is_write = rng.chance(250);
-            let result = if rng.chance(600) {
+            let result = if rng.chance(600) || outage == RespOutage::Reconnect {
                 let deadline = rng.duration(DEADLINE[0], DEADLINE[1]);
                 self.ask_binary(is_write, deadline).await
             } else {

@@ -51,7 +51,8 @@ impl Deadlines {
                 let sender = self.sender.clone();
                 let report = move |request| drop(sender.send(request));
                 let probe = Probe::new(env, node.id());
-                cluster.clients().spawn(probe.time_replies(report));
+                let outage = cluster.setup().knobs.resp_outage;
+                cluster.clients().spawn(probe.time_replies(outage, report));
                 now
             });
             let is_restarted = self.starts.insert(node.id(), node.starts()) != Some(node.starts());

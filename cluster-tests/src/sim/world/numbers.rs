@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kelp_server::node::RespOutage;
 use serde::Serialize;
 
 use super::World;
@@ -25,6 +26,8 @@ impl World {
         counters.insert("runs with peers over tls".to_owned(), knobs.wire.into());
         let over_tls = knobs.client_tls.into();
         counters.insert("runs with clients over tls".to_owned(), over_tls);
+        let reconnects = (knobs.resp_outage == RespOutage::Reconnect).into();
+        counters.insert("runs with resp_outage reconnect".to_owned(), reconnects);
         for (name, count) in self.keys.named() {
             counters.insert(format!("keys {name}"), count);
         }

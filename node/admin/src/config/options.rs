@@ -213,9 +213,9 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "resp-outage",
         value: "MODE",
-        help: "What Redis clients see while the cluster stalls: errors (a reply within 2.5 s) or \
-               reconnect (a wait, LOADING or a closed connection, as on Redis)",
-        default: Some("errors"),
+        help: "What Redis clients see while the cluster stalls: reconnect (a wait, LOADING or a \
+               closed connection, as on Redis) or errors (a reply within 2.5 s)",
+        default: Some("reconnect"),
         shape: Shape::Single,
     },
     OptionSpec {

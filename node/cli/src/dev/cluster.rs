@@ -116,11 +116,19 @@ async fn run_in(
     }
 }
 
+/// What `kelp verify` needs of its cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct TestCluster {
+    pub(crate) will_split: bool,
+    /// Whether the nodes with even ids get `resp_outage = "errors"`.
+    pub(crate) mixes_outages: bool,
+}
+
 /// Creates a cluster on free ports in the new directory `root`, and returns when it serves.
 pub(crate) async fn start_new(
     root: &Path,
     count: u16,
-    will_split: bool,
+    kind: TestCluster,
     signals: &mut Signals,
 ) -> Result<Supervisor, Failure> {
     let options = DevOptions {
@@ -132,19 +140,16 @@ pub(crate) async fn start_new(
         restart: false,
     };
     let layout = ClusterDir::open(&options)?.layout;
+    let mut topology = if kind.will_split {
+        Topology::for_later_splits(count)
+    } else {
+        Topology::default()
+    };
+    topology.mixes_outages = kind.mixes_outages;
     let mut attempts_left = FREE_PORT_ATTEMPTS;
     loop {
         attempts_left -= 1;
-        let mut supervisor = Supervisor::new(
-            create(&layout, &options)?,
-            &layout,
-            false,
-            if will_split {
-                Topology::for_later_splits(count)
-            } else {
-                Topology::default()
-            },
-        )?;
+        let mut supervisor = Supervisor::new(create(&layout, &options)?, &layout, false, topology)?;
         let failure = match supervisor.start_all(signals, READY_DEADLINE).await {
             Ok(Started::Ready { .. }) => return Ok(supervisor),
             Ok(Started::PortTaken(_)) if attempts_left > 0 => None,
@@ -447,6 +452,9 @@ pub(crate) fn arguments(
     }
     for (flag, address) in topology.optional_listeners(layout, node, cluster)? {
         add(flag, address);
+    }
+    if topology.mixes_outages && node.id.is_multiple_of(2) {
+        add("resp-outage", "errors".to_owned());
     }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());

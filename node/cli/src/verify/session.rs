@@ -16,7 +16,7 @@ use super::hook::{Hook, HookProgram};
 use super::local::Local;
 use crate::base::OutputFormat;
 use crate::base::output::printable;
-use crate::dev::cluster::start_new;
+use crate::dev::cluster::{TestCluster, start_new};
 use crate::dev::signals::Signals;
 
 /// For the requests to its own cluster outside faults. The machine may be busy.
@@ -28,6 +28,8 @@ pub(super) struct Options {
     /// Of its own cluster.
     pub(super) nodes: u16,
     pub(super) shards: u32,
+    /// The `resp_outage` of all its nodes. Without one, they have both.
+    pub(super) outage: Option<String>,
     pub(super) stress: Option<Stress>,
     pub(super) time: Duration,
     pub(super) rate: u32,
@@ -109,13 +111,18 @@ impl Session<'_> {
     async fn on_own(&mut self) -> Result<History, Failure> {
         let count = self.options.nodes;
         self.fault_kinds(count.into())?;
-        let mut supervisor = start_new(
-            &self.folder.cluster(),
-            count,
-            self.options.shards > 1,
-            &mut self.signals,
-        )
-        .await?;
+        let outage = self.options.outage.as_deref();
+        let kind = TestCluster {
+            will_split: self.options.shards > 1,
+            mixes_outages: outage.is_none(),
+        };
+        let outage = outage.unwrap_or(if count > 1 || kind.will_split {
+            "reconnect on odd nodes, errors on even ones"
+        } else {
+            "reconnect"
+        });
+        let mut supervisor =
+            start_new(&self.folder.cluster(), count, kind, &mut self.signals).await?;
         let endpoints: Vec<_> = supervisor
             .cluster()
             .nodes
@@ -127,7 +134,7 @@ impl Session<'_> {
             let plan = self.plan(
                 &servers,
                 format!(
-                    "{} of Kelp {} on this machine",
+                    "{} of Kelp {} on this machine (resp_outage: {outage})",
                     nodes(count.into()),
                     env!("CARGO_PKG_VERSION")
                 ),

@@ -109,6 +109,7 @@ fn configure(node: &mut LocalNode, option: &str) {
     let id = options.node.get();
     match option.split_once('=').expect("an option has a value") {
         ("resp_outage", "reconnect") => extras.resp_outage = RespOutage::Reconnect,
+        ("resp_outage", "errors") => extras.resp_outage = RespOutage::Errors,
         ("resp_order", "slot") => extras.resp_order = RespOrder::Slot,
         ("upgrade", "hold") => extras.holds_upgrade = true,
         ("features", newest) => options.features.newest = newest.parse().unwrap(),

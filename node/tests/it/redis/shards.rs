@@ -5,6 +5,7 @@
 mod relay;
 
 use kelp_client::Status;
+use kelp_node::node::RespOutage;
 use kelp_raft::{KnownFeatures, SLOT_RULE_FEATURES};
 use kelp_server::ports::administration::{AccessRequest, SplitRequest};
 
@@ -16,6 +17,8 @@ const LIBRARY: &[u8] = b"#!lua name=own\nredis.register_function('seven', functi
 fn undivided() -> (TestCluster, Wire) {
     alone_with(ClusterOptions::with(|options| {
         options.cluster_port_count = 2;
+        // So a command for a suspended slot is answered soon.
+        options.resp_outage = RespOutage::Errors;
     }))
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use kelp_node::node::RespOutage::Errors;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;
@@ -43,7 +44,7 @@ fn waiting_clients(address: &str) -> Vec<Wire> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting_clients() {
-    let mut cluster = TestCluster::start(3);
+    let mut cluster = TestCluster::configured(3, |options| options.resp_outage = Errors);
     let [_, at, _] = cluster.roles();
     let executor = cluster.restart_holdable(at);
     let mut wires = wires(&cluster);
@@ -83,7 +84,9 @@ async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_w
 
 #[test]
 fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
-    let mut cluster = TestCluster::configured(1, |options| options.small_tables = true);
+    let mut cluster = TestCluster::configured(1, |options| {
+        (options.small_tables, options.resp_outage) = (true, Errors);
+    });
     let executor = cluster.restart_holdable(0);
     let node = &cluster.nodes[0];
     let mut wire = Wire::open(&node.resp);

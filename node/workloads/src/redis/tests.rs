@@ -66,6 +66,7 @@ fn only_indoubt_errors_have_an_unknown_outcome() {
         ("INDOUBT deadline", Executed::Unknown),
         ("TRYAGAIN not executed", Executed::No),
         ("CLUSTERDOWN no leader", Executed::No),
+        ("LOADING no leader", Executed::No),
         ("ERR value is not an integer", Executed::No),
     ] {
         assert_eq!(executed_despite(error, &kelp), executed, "{error}");

@@ -70,6 +70,19 @@ fn children_are_configured_by_flags_alone() {
 }
 
 #[test]
+fn a_cluster_for_tests_has_both_outage_modes() {
+    let (_directory, layout, cluster) = created();
+    let mut topology = Topology::default();
+    topology.mixes_outages = true;
+    let has_errors = |node| {
+        let arguments = arguments(&layout, node, &cluster, topology).unwrap();
+        arguments.join(" ").contains("--resp-outage errors")
+    };
+    let modes: Vec<_> = cluster.nodes.iter().map(has_errors).collect();
+    assert_eq!(modes, [false, true, false]);
+}
+
+#[test]
 fn a_cluster_is_resumed_only_with_all_of_its_shards() {
     let directory = tempfile::tempdir().unwrap();
     let (layout, options) = (Layout::new(directory.path()), options(directory.path()));

@@ -29,6 +29,8 @@ pub(crate) struct Topology {
     cluster_port: Option<u16>,
     /// The first port for clients of Redis Sentinel.
     sentinel_port: Option<u16>,
+    /// Whether the nodes with even ids get `resp_outage = "errors"`.
+    pub(super) mixes_outages: bool,
 }
 
 impl TopologyOptions {
@@ -102,6 +104,7 @@ impl TopologyOptions {
             shards,
             cluster_port,
             sentinel_port: self.sentinel_port,
+            mixes_outages: false,
         }
     }
 }
@@ -117,8 +120,7 @@ impl Topology {
         };
         Self {
             shards: Some(shards),
-            cluster_port: None,
-            sentinel_port: None,
+            ..Self::default()
         }
     }
 

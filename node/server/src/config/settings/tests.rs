@@ -51,10 +51,11 @@ fn the_feature_version_can_be_limited_to_one_that_was_released() {
 }
 
 #[test]
-fn the_outage_mode_is_errors_unless_it_is_set() {
+fn the_outage_mode_is_reconnect_unless_it_is_set() {
     let mode = |given: &[_]| process(given).unwrap().resp_outage;
-    assert_eq!(mode(&[]), RespOutage::Errors);
-    assert_eq!(mode(&[("resp-outage", "reconnect")]), RespOutage::Reconnect);
+    assert_eq!(mode(&[]), RespOutage::Reconnect);
+    assert_eq!(mode(&[]), RespOutage::default());
+    assert_eq!(mode(&[("resp-outage", "errors")]), RespOutage::Errors);
     let problem = "resp-outage: 'wait' is neither errors nor reconnect";
     check_problem(&[("resp-outage", "wait")], problem);
     let order = |given: &[_]| process(given).unwrap().resp_order;

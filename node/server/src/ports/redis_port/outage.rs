@@ -32,9 +32,9 @@ pub(super) const WAIT_TIME_MAX: Duration = Duration::from_mins(10);
 #[non_exhaustive]
 pub enum RespOutage {
     /// A reply within 2.5 s, which may be `CLUSTERDOWN`, `TRYAGAIN` or `INDOUBT`.
-    #[default]
     Errors,
     /// What a Redis that is busy or restarts would show: a wait, `LOADING` or a closed connection.
+    #[default]
     Reconnect,
 }
 
