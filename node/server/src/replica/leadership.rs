@@ -15,6 +15,10 @@ use crate::base::lock::lock;
 /// Election timeouts without a leader before writes are refused. A healthy cluster needs two.
 const LOST_AFTER_ELECTIONS: u32 = 3;
 
+/// How long a shard may be without a leader before the requests that wait for one fail too. Until then,
+/// a client without timeouts stays with a node that is cut off (docs/adr/0093).
+pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_secs(15);
+
 /// A leader that has not been heard of for this many election timeouts is no longer sent to.
 const SILENT_AFTER_ELECTIONS: u32 = 2;
 
@@ -78,6 +82,11 @@ impl Leadership {
         self.state().leaderless_since.is_some_and(|since| {
             self.clock.monotonic() > since + self.election_max * LOST_AFTER_ELECTIONS
         })
+    }
+
+    /// Like `is_lost`, for the requests that wait for a leader.
+    pub(crate) fn is_lost_for_long(&self) -> bool {
+        self.is_lost() && self.leaderless_for() >= LEADER_WAIT_MAX
     }
 
     /// How long there has been no leader; zero while there is one.

@@ -63,6 +63,10 @@ pub(crate) trait Waiter: Send + Sync + 'static {
     fn is_stopped(&self) -> bool {
         false
     }
+    /// Whether its unsent writes stay while there is no leader, until that has lasted too long.
+    fn waits_for_leader(&self) -> bool {
+        false
+    }
 }
 
 /// Whether the planted bug that treats late replies as lost is active.
@@ -284,6 +288,13 @@ impl Proposer {
         for reader in readers {
             reader.waiter.piggyback_lost(reader.token);
         }
+    }
+
+    /// Refuses the unsent writes whose waiters do not wait for a leader.
+    fn refuse_unless_waiting(&self, now: Monotonic) {
+        let is_meant = |ticket: &Ticket| !ticket.waiter.waits_for_leader();
+        let outcomes = self.lock().refuse_unsent_of(now, is_meant);
+        self.notify_failed(outcomes, now);
     }
 
     /// Takes the next sub-batch to send and updates the metrics.

@@ -130,6 +130,13 @@ impl<M: Copy, R> Lane<M, R> {
             + self.outcomes.len()
     }
 
+    /// Whether its requests fail for lack of a leader.
+    #[inline]
+    pub(crate) fn is_leaderless(&self) -> bool {
+        let leadership = &self.replica.leadership;
+        leadership.is_lost() && (!self.mailbox.waits_for_leader() || leadership.is_lost_for_long())
+    }
+
     /// Whether a write has no outcome yet.
     pub(crate) fn is_writing(&self) -> bool {
         !(self.writes.is_empty() && self.group.is_empty() && self.held.is_empty())
@@ -232,7 +239,7 @@ impl<M: Copy, R> Lane<M, R> {
         let refusal = match result {
             Ok(view) => return self.serving.push_all(self.rounds.end(), view),
             Err(ReadError::Stopped) => LaneRefusal::Stopping,
-            Err(_) if self.replica.leadership.is_lost() => LaneRefusal::Leaderless,
+            Err(_) if self.is_leaderless() => LaneRefusal::Leaderless,
             Err(_) => return self.rounds.retry(),
         };
         for job in self.rounds.abort() {
@@ -394,7 +401,7 @@ impl<M: Copy, R> Lane<M, R> {
         deadline: Monotonic,
         encode: E,
     ) -> Result<(), E> {
-        if self.replica.leadership.is_lost() {
+        if self.is_leaderless() {
             self.refuse(mark, LaneRefusal::Leaderless);
             return Ok(());
         }
@@ -444,7 +451,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Without a leader, that is the better reason for any refusal.
     fn unless_leaderless(&self, refusal: LaneRefusal) -> LaneRefusal {
-        if self.replica.leadership.is_lost() {
+        if self.is_leaderless() {
             LaneRefusal::Leaderless
         } else {
             refusal

@@ -47,6 +47,8 @@ pub(crate) struct Mailbox {
     stops_at_failure: AtomicBool,
     /// See [`Waiter::is_stopped`].
     is_stopped: AtomicBool,
+    /// See [`Waiter::waits_for_leader`].
+    waits_for_leader: AtomicBool,
 }
 
 #[derive(Default)]
@@ -70,6 +72,11 @@ impl Mailbox {
     /// From now on, no write is sent between a failed request and [`Mailbox::resume`].
     pub(crate) fn stop_at_failure(&self) {
         self.stops_at_failure.store(true, Ordering::Relaxed);
+    }
+
+    /// Sets whether the requests of the connection wait for a leader that is lost.
+    pub(crate) fn wait_for_leader(&self, waits: bool) {
+        self.waits_for_leader.store(waits, Ordering::Relaxed);
     }
 
     /// Records that a request was refused or has an unknown outcome.
@@ -126,6 +133,7 @@ impl Mailbox {
     /// Notes that the connection has ended.
     pub(super) fn close(&self) {
         lock(&self.state).is_closed = true;
+        self.wait_for_leader(false);
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -162,6 +170,10 @@ impl Waiter for Mailbox {
 
     fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Acquire)
+    }
+
+    fn waits_for_leader(&self) -> bool {
+        self.waits_for_leader.load(Ordering::Relaxed)
     }
 
     fn view_ready(&self, token: u32, view: StateView) {

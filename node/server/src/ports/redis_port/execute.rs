@@ -28,7 +28,7 @@ use super::answer::lane_failure;
 use super::logged_reads::{execute_long_read, is_long_read};
 use super::long_trial::{within_memory, without_dropped_results};
 use super::node::acl::rights_of;
-use super::outage::in_time;
+use super::outage::{in_time, is_leaderless};
 use super::proposal::Purpose;
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
@@ -132,7 +132,7 @@ impl RedisContext {
             loop {
                 match start_round(replica).await {
                     Ok(view) => return Ok(view),
-                    Err(_) if replica.leadership.is_lost() => return Err(LaneRefusal::Leaderless),
+                    Err(_) if is_leaderless(self) => return Err(LaneRefusal::Leaderless),
                     Err(_) => {}
                 }
             }

@@ -1,7 +1,8 @@
 //! How long commands wait while the cluster stalls, and whether this node can serve (docs/adr/0035).
 //!
 //! With [`RespOutage::Errors`] a command has a fixed time. With [`RespOutage::Reconnect`] it waits
-//! beyond that while there is a leader that commits or applies.
+//! beyond that while there is a leader that commits or applies, and for a time while there is none
+//! (docs/adr/0093).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::ports::http::ReadinessSource;
 /// How often a command that is late checks whether it should still wait.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A leader that commits nothing for this long, while a command waits, counts as none. One that
-/// has lost its majority is noticed earlier.
+/// A leader that commits nothing for this long, while a command waits, is stuck. One that has lost
+/// its majority is noticed earlier, and counts as none.
 const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// An apply that takes longer is stuck: an entry's work limit is reached within seconds.
@@ -89,10 +90,20 @@ impl Outage {
     }
 }
 
+/// Whether commands fail for lack of a leader.
+pub(super) fn is_leaderless(context: &RedisContext) -> bool {
+    let leadership = &context.replica().leadership;
+    if context.outage.reconnects() {
+        leadership.is_lost_for_long()
+    } else {
+        leadership.is_lost()
+    }
+}
+
 /// Whether a command that has waited from `since` to `now` goes beyond its usual time.
 pub(super) fn keeps_waiting(context: &RedisContext, since: Monotonic, now: Monotonic) -> bool {
     let replica = context.replica();
-    if !context.outage.reconnects() || replica.leadership.is_lost() {
+    if !context.outage.reconnects() || is_leaderless(context) {
         return false;
     }
     if now < since + REPLY_TIME_MAX {
@@ -101,6 +112,10 @@ pub(super) fn keeps_waiting(context: &RedisContext, since: Monotonic, now: Monot
     let mut progress = lock(&context.outage.progress);
     if progress.checked.is_none_or(|at| at + CHECK_INTERVAL <= now) {
         progress.note(position_of(&replica.raft.status()), now);
+        if replica.leadership.route().is_none() {
+            // The pause of a leader counts from its return.
+            progress.changed = Some(now);
+        }
     }
     progress.justifies_wait(since, now)
 }

@@ -13,7 +13,9 @@ use super::answer::{apply_failure, needs_upgrade, outcome_failure};
 use super::execute::{Call, Executed};
 use super::held::pass_holds;
 use super::node::clients::Client;
-use super::outage::{WAIT_TIME_MAX, in_time, keeps_waiting, timed_out};
+use super::outage::{
+    CHECK_INTERVAL, WAIT_TIME_MAX, in_time, is_leaderless, keeps_waiting, timed_out,
+};
 use super::pops::{journaled, outlast};
 use super::shard::change_table;
 use super::timeouts::REPLY_TIME_MAX;
@@ -113,6 +115,11 @@ impl RedisContext {
                         },
                     ..
                 } if has_time() => tokio::time::sleep(RETRY_PAUSE).await,
+                WriteOutcome::NotExecuted(WriteRefusal::NoLeader)
+                    if !is_leaderless(self) && keeps_waiting(self, since, now) =>
+                {
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                }
                 outcome => return Ok(outcome),
             }
         }

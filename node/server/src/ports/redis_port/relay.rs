@@ -37,6 +37,7 @@ use crate::ports::relay::{
     Broken, COMMAND_COUNT_MAX, Exchange, Lease, Origin, Service, SilenceLimit, Spread, shard_of,
 };
 use crate::ports::shard::Owner;
+use crate::replica::leadership::LEADER_WAIT_MAX;
 
 pub(super) use pending::{NUMBERED_WORDS_MAX, may_block, starts_now};
 use pending::{Nature, Pending, State, cancel_all, put_back_all};
@@ -44,9 +45,6 @@ use preamble::Preamble;
 
 /// A fraction of an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// With `resp_outage = "reconnect"`, how long a shard may be without a leader or be suspended.
-const OUTAGE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// A reply that has taken this much over its time, as after a freeze of this node, gets that time again.
 const OVERDUE_TIME: Duration = Duration::from_millis(600);
@@ -494,5 +492,5 @@ pub(super) fn spread_of(context: &RedisContext, origin: Origin, database: u8) ->
 
 /// How long a command that no other shard has executed is sent again.
 fn retry_time(context: &RedisContext) -> Duration {
-    context.outage.time_max(REPLY_TIME_MAX).min(OUTAGE_TIME_MAX)
+    context.outage.time_max(REPLY_TIME_MAX).min(LEADER_WAIT_MAX)
 }

@@ -180,6 +180,7 @@ impl ProtocolSession for Session {
         } else {
             Input::ClosedByClient
         };
+        self.parts.lane.mailbox().wait_for_leader(false);
         self.parts.connection.paused = None;
         self.parts.connection.client.details().interrupt = None;
         if self.parts.connection.has_closed_its_side() && self.parts.connection.blocked.is_some() {
@@ -334,7 +335,8 @@ impl ProtocolSession for Session {
         }
         parts.lane.expire_held(now, held_time_max(&parts.context));
         if parts.replies.slots.len() > 0
-            && !keeps_waiting(&parts.context, parts.replies.clock.since(), now)
+            && (!keeps_waiting(&parts.context, parts.replies.clock.since(), now)
+                || parts.lane.is_leaderless())
             && parts.replies.clock.is_over(now)
         {
             parts.lane.give_up(now);
@@ -383,6 +385,8 @@ impl Session {
         let mut session = Self::new(context, Caller::at(origin.address), gate, Some(slot), mode);
         session.parts.connection.hops = origin.hops;
         session.parts.connection.signals = Some(signals);
+        // The relaying node can use another one.
+        session.parts.lane.mailbox().wait_for_leader(false);
         session
     }
 }

@@ -267,7 +267,30 @@ impl<W, R> Outbox<W, R> {
 
     /// Moves the deadlines of matching waiters to `now`. [`Outbox::expire`] reports the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic, is_meant: impl Fn(&W) -> bool) {
-        let closed = self.closed.iter_mut();
+        self.give_up_from(0, now, is_meant);
+    }
+
+    /// Refuses the writes of matching waiters that were certainly not sent, for lack of a leader.
+    /// Call it after [`Outbox::expire`]. Piggybacked reads stay.
+    pub(crate) fn refuse_unsent_of(
+        &mut self,
+        now: Monotonic,
+        is_meant: impl Fn(&W) -> bool,
+    ) -> Outcomes<W> {
+        self.withdraw(0);
+        self.give_up_from(self.unsent_from(), now, is_meant);
+        let mut outcomes = self.expire(now);
+        for (_, outcome) in &mut outcomes {
+            if let WriteOutcome::NotExecuted(refusal) = outcome {
+                *refusal = WriteRefusal::NoLeader;
+            }
+        }
+        outcomes
+    }
+
+    /// Like `give_up`, without the first `skipped` of the closed sub-batches.
+    fn give_up_from(&mut self, skipped: usize, now: Monotonic, is_meant: impl Fn(&W) -> bool) {
+        let closed = self.closed.range_mut(skipped..);
         let closed = closed.map(|closed| (&mut closed.pending, &mut closed.deadline_first));
         let open = (&mut self.open.pending, &mut self.open.deadline_first);
         for (pending, deadline_first) in closed.chain([open]) {

@@ -4,7 +4,8 @@
 //! ones after a leader change; the state machine drops duplicates. A slow reply causes no resend:
 //! while the connection lives the leader has the copy, and a resend would only add load.
 //!
-//! Without a leader ([`Leadership::is_lost`]) unsent writes are refused before their deadlines.
+//! Without a leader ([`Leadership::is_lost`]) unsent writes are refused before their deadlines,
+//! and those that wait for one later.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -218,10 +219,12 @@ impl Sender {
         }
         self.follow_route();
         self.replica.proposer.expire(now);
-        if self.replica.leadership.is_lost() {
+        if self.replica.leadership.is_lost_for_long() {
             self.replica
                 .proposer
                 .refuse_unsent(WriteRefusal::NoLeader, now);
+        } else if self.replica.leadership.is_lost() {
+            self.replica.proposer.refuse_unless_waiting(now);
         }
         self.replica.proposer.count_unanswered();
         self.replica.proposer.holds.expire(now);

@@ -69,7 +69,7 @@ impl<M: Copy, R> Lane<M, R> {
     /// Refuses waiting requests that are past their deadline, or all of them without a leader.
     pub(crate) fn expire(&mut self, now: Monotonic) {
         self.expire_held(now, Duration::MAX);
-        let is_leaderless = self.replica.leadership.is_lost();
+        let is_leaderless = self.is_leaderless();
         let mut refused = Vec::new();
         let mut keep = |mark: M, deadline: Monotonic, late: LaneRefusal| {
             let refusal = if is_leaderless {

@@ -61,7 +61,7 @@ impl<M: Copy, R> Lane<M, R> {
         encode: impl FnOnce(&mut BytesMut),
     ) {
         let joins = self.may_join_group(deadline) && !self.group.has_read(footprint);
-        if !(joins || (self.submit_earlier() && !self.replica.leadership.is_lost())) {
+        if !(joins || (self.submit_earlier() && !self.is_leaderless())) {
             return self.write(mark, Footprint::Everything, deadline, credential, encode);
         }
         let group = &mut self.group;

@@ -87,7 +87,8 @@ impl Login {
         }
         let now = now();
         let since = since.unwrap_or(now);
-        let waits = keeps_waiting(context, since, now);
+        // Without a leader the check fails at once, and would be repeated without a pause.
+        let waits = !context.replica().leadership.is_lost() && keeps_waiting(context, since, now);
         if waits {
             self.unconfirmed_since = Some(since);
             self.gate.input_came();

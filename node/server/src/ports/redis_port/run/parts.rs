@@ -53,6 +53,7 @@ impl Parts {
             .with_pops(|mark: &Mark| mark.wait == Wait::Pop);
         if context.outage.reconnects() {
             lane.mailbox().stop_at_failure();
+            lane.mailbox().wait_for_leader(true);
         }
         Self {
             connection: Connection::new(

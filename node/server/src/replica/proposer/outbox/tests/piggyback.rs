@@ -22,6 +22,20 @@ fn without_a_leader_only_unsent_writes_are_refused() {
 }
 
 #[test]
+fn without_a_leader_the_writes_that_wait_for_one_stay() {
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
+    push_on(&mut outbox, &mut order, "sent");
+    let sent = outbox.next_to_send().expect("it waits");
+    assert!(sent.permit.claim());
+    push_on(&mut outbox, &mut order, "unsent");
+    push_on(&mut outbox, &mut order, "waiting");
+    let outcomes = outbox.refuse_unsent_of(Monotonic::default(), |write| *write != "waiting");
+    assert_eq!(outcomes, [("unsent", NO_LEADER)]);
+    let next = outbox.next_to_send().expect("it has stayed");
+    assert_eq!(&next.sub_batch.commands[..], b"waiting");
+}
+
+#[test]
 fn a_read_piggybacks_on_unsent_writes() {
     let mut outbox = outbox();
     let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
