@@ -12,7 +12,7 @@ mod tracking;
 mod transaction;
 mod watched_keys;
 
-pub(super) use pipeline::Pipeline;
+pub(super) use pipeline::{Pipeline, is_plain_read};
 pub(super) use reply_clock::ReplyClock;
 pub(super) use reply_order::{ReplyMode, ReplyOrder};
 pub(super) use sent_scripts::SentScripts;

@@ -38,7 +38,7 @@ use crate::ports::redis_port::order::{RunKey, Turn};
 use crate::ports::redis_port::plan::{Place, Plan};
 use crate::ports::redis_port::relay::{Relayed, may_block, starts_now};
 use crate::ports::redis_port::shard::redirection;
-use crate::ports::redis_port::state::Queued;
+use crate::ports::redis_port::state::{Queued, is_plain_read};
 use crate::ports::shard::{Locality, Owner, is_spread};
 
 pub(crate) use alone::{exec_elsewhere, spread, watch_elsewhere};
@@ -234,10 +234,16 @@ impl Relay {
         }
         while let Some(at) = self.batches.iter().position(|batch| batch.is_due(parts)) {
             let mut batch = self.batches.swap_remove(at);
+            let are_reads = || {
+                batch
+                    .commands
+                    .iter()
+                    .all(|(mark, _)| is_plain_read(mark.command))
+            };
             if batch
                 .starts_at
                 .take()
-                .is_some_and(|slot| parts.replies.pipeline.has_failed_before(slot))
+                .is_some_and(|slot| parts.replies.pipeline.stops(slot, are_reads))
             {
                 for (mark, _) in batch.commands {
                     parts.refuse_behind_failure(mark);

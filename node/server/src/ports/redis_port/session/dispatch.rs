@@ -61,7 +61,7 @@ fn command(
     let allowed = if parts.connection.is_sentinel() && sentinel_mode::lacks(name) {
         found = None;
         Err(sentinel_mode::unknown_command(name))
-    } else if parts.replies.pipeline.has_failed() {
+    } else if parts.replies.pipeline.has_failed() && !parts.passes_failure(found) {
         // This precedes the check of rights, which may wait or log in.
         Err(parts.behind_failure())
     } else {

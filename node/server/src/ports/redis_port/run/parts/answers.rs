@@ -20,6 +20,7 @@ use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::pops::is_isolated;
 use crate::ports::redis_port::run::relay::Relay;
 use crate::ports::redis_port::run::transaction::WATCH;
+use crate::ports::redis_port::state::is_plain_read;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A reply up to this size is refused only beyond the hard limit: enough for the largest string.
@@ -204,6 +205,13 @@ impl Parts {
         }
     }
 
+    /// Whether a command runs although an earlier one has failed.
+    #[cold]
+    pub(crate) fn passes_failure(&mut self, command: Option<&Command>) -> bool {
+        let now = self.now();
+        is_plain_read(command) && self.replies.pipeline.admits_read(now)
+    }
+
     /// The failure of a command behind one that has failed. A client that does not pause is closed.
     pub(crate) fn behind_failure(&mut self) -> Failure {
         let now = self.now();
@@ -278,10 +286,14 @@ impl Parts {
     /// Times out all commands in flight, so that those that were not sent never are.
     fn stop_pipeline(&mut self, mark: Mark) {
         let now = self.now();
-        let is_first = !self.replies.pipeline.has_failed();
-        self.replies
-            .pipeline
-            .fail(mark.slot, now, |slot| self.replies.slots.is_last(slot));
+        let (pipeline, slots) = (&mut self.replies.pipeline, &self.replies.slots);
+        let (is_first, is_last) = (!pipeline.has_failed(), |slot| slots.is_last(slot));
+        // A shard that is down must not stop the reads of the others.
+        let is_alone = mark.is_relayed && self.lane.in_flight_count() == 0;
+        if is_alone && is_plain_read(mark.command) && pipeline.fail_read(mark.slot, now, is_last) {
+            return;
+        }
+        pipeline.fail(mark.slot, now, is_last);
         if is_first {
             self.lane.mailbox().failed();
             self.lane.give_up(now);

@@ -15,6 +15,7 @@ use crate::base::task;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::run::{Runner, Runners};
+use crate::ports::redis_port::state::is_plain_read;
 
 /// The next part of a command's work on the connection's task.
 pub(crate) type Step = Box<dyn FnOnce(&mut Runners, &mut Parts) + Send>;
@@ -70,7 +71,11 @@ impl Parts {
         step: impl FnOnce(&mut Self) + Send + 'static,
     ) {
         let step: Step = Box::new(move |_, parts| {
-            if parts.replies.pipeline.has_failed_before(mark.slot) {
+            if parts
+                .replies
+                .pipeline
+                .stops(mark.slot, || is_plain_read(mark.command))
+            {
                 parts.refuse_behind_failure(mark);
             } else {
                 step(parts);
