@@ -30,15 +30,16 @@ pub(crate) mod test_writes;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
-use cluster::{DevOptions, NODES_MAX, TopologyOptions};
+use cluster::{BASE_PORT, DevOptions, NODES_MAX, Place, TopologyOptions};
 use control::Order;
-use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_command::{Environment, Exit, Failure, block_on, terminal};
 
 use crate::cluster::node_name::NodeName;
 use crate::cluster::shard::routing::ShardChoice;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(super) struct DevArgs {
     #[command(subcommand)]
     command: Option<DevCommand>,
@@ -52,10 +53,16 @@ pub(super) struct DevArgs {
     /// Divide a new cluster into N equal shards
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     shards: Option<u16>,
-    /// Cluster directory; an existing cluster is resumed [default: a temporary directory, removed
-    /// on exit]
+    /// Cluster directory; an existing cluster is resumed [default: kelp/dev/PORT in your
+    /// data directory, such as ~/.local/share/kelp/dev/4800]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Start a new cluster whose data is deleted on exit
+    #[arg(long, conflicts_with_all = ["dir", "fresh", "keep"])]
+    temporary: bool,
+    /// Delete the cluster that is in the directory, and start a new one
+    #[arg(long)]
+    fresh: bool,
     /// First port: node 1 uses PORT for clients, PORT+1 for peers and PORT+2 for HTTP; node 2
     /// starts at PORT+10, and so on; the console is at PORT+9; 0 picks free ports [default: 4800]
     #[arg(long, value_name = "PORT")]
@@ -72,8 +79,8 @@ pub(super) struct DevArgs {
     /// [default: none]
     #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
     resp_sentinel_port: Option<u16>,
-    /// Keep the temporary directory on exit
-    #[arg(long)]
+    /// Keep the data on exit, which is the default
+    #[arg(long, hide = true)]
     keep: bool,
     /// Restart a killed node within a second
     #[arg(long)]
@@ -83,14 +90,15 @@ pub(super) struct DevArgs {
 const EXAMPLES: &str = "\
 Every node is a process of its own, with certificates and a data directory, so it can be killed
 like a real one. DIR/cluster.json names addresses, process ids and log files. The console, at
-http://127.0.0.1:4809 by default, shows the cluster in a browser. Ctrl-C stops all nodes.
+http://127.0.0.1:4809 by default, shows the cluster in a browser. Ctrl-C stops all nodes. Their
+data stays, and the same command resumes the cluster.
 
 Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
-  kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
-  kelp dev --nodes 1 --dir ./data           one node that keeps its data, like redis-server
-  kelp dev --nodes 5 --base-port 0          five nodes on any free ports
-  kelp dev --shards 4                       four shards of three nodes (Redis Cluster: 7000-7011)
+  kelp dev --fresh                          the same, without the data of earlier starts
+  kelp dev --nodes 1 --dir ./data           one node with its data in ./data, like redis-server
+  kelp dev --temporary --base-port 0        on any free ports, and deleted at the end
+  kelp dev --temporary --shards 4           four shards of three nodes (Redis Cluster: 7000-7011)
   kelp dev node kill 2                      kill -9 node 2; see what `kelp status` says
   kelp dev node start 2                     bring it back
   kelp dev node add --dir ./demo            one more node, if several clusters run";
@@ -147,7 +155,7 @@ struct NodeArgs {
     dir: Option<PathBuf>,
 }
 
-pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
+pub(super) fn run(args: DevArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     // Children die with the thread that spawned them, so spawn them on the main thread.
     match args.command {
         Some(DevCommand::Node { action }) => {
@@ -178,13 +186,17 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
             block_on(control::send(&directory, order, args.node))?;
             Ok(Exit::Done)
         }
-        None => block_on(cluster::run_with(
+        None => block_on(cluster::run(
             &DevOptions {
                 nodes: args.nodes,
-                directory: args.dir,
+                place: match args.dir {
+                    Some(directory) => Place::Kept(directory),
+                    None if args.temporary => Place::Temporary,
+                    None => Place::usual(args.base_port.unwrap_or(BASE_PORT), environment)?,
+                },
                 base_port: args.base_port,
                 resp_port: args.resp_port,
-                keep: args.keep,
+                is_fresh: args.fresh,
                 restart: args.restart,
             },
             TopologyOptions {

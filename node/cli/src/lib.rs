@@ -42,7 +42,6 @@ use transfer::{backup, export, import};
 pub mod process {
     pub use kelp_command::ProcessIdentity;
 
-    pub use crate::dev::cluster::{DevOptions, run as run_dev};
     pub use crate::dev::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
     pub use crate::dev::control::{Action, request};
     pub use crate::dev::growth::add_node;
@@ -218,7 +217,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         environment,
     };
     match cli.command {
-        Command::Dev(args) => dev::run(args),
+        Command::Dev(args) => dev::run(args, environment),
         Command::Start(args) => start::run(&args, environment),
         Command::Put(args) => put::run(args, context),
         Command::Get(args) => get::run(args, context),

@@ -26,6 +26,8 @@ fn the_grammar_is_consistent() {
 fn every_command_is_understood() {
     for line in [
         "kelp dev --nodes 5 --base-port 0 --dir d --keep --restart",
+        "kelp dev --temporary",
+        "kelp dev --fresh --dir d",
         "kelp dev node kill 2 --dir d",
         "kelp start --dir d --certs c --insecure --join a:1,west=b:1 --resp a:2",
         "kelp start --member id=1,peer=a:1 --member id=2,peer=b:1 --config f",

@@ -15,6 +15,7 @@ mod collections;
 mod commands_on_collections;
 mod conditional;
 mod counting;
+mod dev_data;
 mod disk;
 mod disk_space;
 mod emptied;

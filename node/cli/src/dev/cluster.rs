@@ -1,21 +1,24 @@
 //! Creates or resumes a development cluster (directory, certificates, ports) and supervises it.
 
 mod banner;
+mod certificates;
+mod directory;
 mod memory;
+mod resume;
 mod topology;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use banner::Banner;
-use kelp_command::words::for_shell;
+use certificates::certify;
+use directory::ClusterDir;
+pub(crate) use directory::Place;
 use kelp_command::{Exit, Failure, files, terminal};
-use kelp_raft::NodeId;
-use kelp_seams::{OsRng, Rng, SystemClock};
-use kelp_server::process::{origin, removal, workers_per_node};
-use kelp_server::security::certs;
-use kelp_server::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
+use kelp_seams::OsRng;
+use kelp_server::process::workers_per_node;
+use resume::resume;
 pub(crate) use topology::{Topology, TopologyOptions};
 
 use super::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
@@ -39,26 +42,21 @@ pub(crate) const BASE_PORT: u16 = 4800;
 pub(crate) const RESP_PORT: u16 = 6379;
 /// Attempts with new free ports, in case another process takes one before the node binds it.
 const FREE_PORT_ATTEMPTS: u32 = 4;
-/// The contents of the marker file.
-const MARKER_TEXT: &[u8] = b"This directory belongs to `kelp dev`.\n";
-/// The name in the client certificate.
-const CLIENT_NAME: &str = "dev";
 
 /// The options of `kelp dev`.
 #[derive(Clone, Debug)]
-pub struct DevOptions {
+pub(crate) struct DevOptions {
     /// The number of nodes; by default that of the existing cluster, or three.
-    pub nodes: Option<u16>,
-    /// The cluster directory; a temporary one if `None`.
-    pub directory: Option<PathBuf>,
+    pub(crate) nodes: Option<u16>,
+    pub(crate) place: Place,
     /// The first port; 0 for any free ones.
-    pub base_port: Option<u16>,
+    pub(crate) base_port: Option<u16>,
     /// The first Redis port; 0 for any free ones.
-    pub resp_port: Option<u16>,
-    /// Keep a temporary directory at the end.
-    pub keep: bool,
+    pub(crate) resp_port: Option<u16>,
+    /// Delete the cluster that is in the directory first.
+    pub(crate) is_fresh: bool,
     /// Start killed nodes again.
-    pub restart: bool,
+    pub(crate) restart: bool,
 }
 
 /// Runs a development cluster until a signal ends it.
@@ -66,21 +64,17 @@ pub struct DevOptions {
 /// # Errors
 /// `Usage` for options that do not fit the directory, `Unavailable` for taken ports, `Refused` for
 /// a directory that is in use or a node that does not start.
-pub async fn run(options: &DevOptions) -> Result<Exit, Failure> {
-    run_with(options, TopologyOptions::default()).await
-}
-
-/// Like [`run`], with shards or ports for clients of Redis Cluster.
-pub(crate) async fn run_with(
-    options: &DevOptions,
-    wanted: TopologyOptions,
-) -> Result<Exit, Failure> {
+pub(crate) async fn run(options: &DevOptions, wanted: TopologyOptions) -> Result<Exit, Failure> {
     let mut signals = Signals::new().map_err(|error| io_failure(Path::new("/"), &error))?;
-    let cluster_dir = ClusterDir::open(options)?;
+    let cluster_dir = ClusterDir::open(&options.place)?;
+    cluster_dir.wait_for_earlier_nodes().await?;
+    if options.is_fresh {
+        cluster_dir.clear()?;
+    }
     let outcome = run_in(&cluster_dir.layout, options, wanted, &mut signals).await;
     // After a failure the logs are worth reading; before the first start there are none.
     let has_logs = files::exists(&cluster_dir.layout.root().join(CLUSTER_FILE));
-    cluster_dir.close(options.keep || (outcome.is_err() && has_logs));
+    cluster_dir.close(outcome.is_err() && has_logs);
     outcome
 }
 
@@ -91,12 +85,6 @@ async fn run_in(
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let root = layout.root();
-    let lock = files::lock(&layout.lock()).map_err(|error| io_failure(&layout.lock(), &error))?;
-    let _lock = lock.ok_or_else(|| {
-        let root = root.display();
-        let text = format!("another `kelp dev` runs in {root}: stop it or choose another --dir");
-        Failure::refused(text)
-    })?;
     let existing = ClusterFile::read(root).map_err(|error| io_failure(root, &error))?;
     let has_any_ports = existing.is_none() && ports::are_any(options.base_port, options.resp_port);
     let mut attempts_left = if has_any_ports { FREE_PORT_ATTEMPTS } else { 1 };
@@ -133,13 +121,13 @@ pub(crate) async fn start_new(
 ) -> Result<Supervisor, Failure> {
     let options = DevOptions {
         nodes: Some(count),
-        directory: Some(root.to_owned()),
+        place: Place::Kept(root.to_owned()),
         base_port: Some(0),
         resp_port: None,
-        keep: true,
+        is_fresh: false,
         restart: false,
     };
-    let layout = ClusterDir::open(&options)?.layout;
+    let layout = ClusterDir::open(&options.place)?.layout;
     let mut topology = if kind.will_split {
         Topology::for_later_splits(count)
     } else {
@@ -223,126 +211,10 @@ async fn serve(
         leaders,
         console_url: &console.url,
         monitoring: supervisor.monitoring.as_ref(),
-        is_temporary: options.directory.is_none() && !options.keep,
+        is_temporary: options.place == Place::Temporary,
     };
     banner.print()?;
     supervisor.run(signals, orders).await
-}
-
-/// The cluster directory, which may be temporary.
-struct ClusterDir {
-    layout: Layout,
-    temporary: bool,
-}
-
-impl ClusterDir {
-    fn open(options: &DevOptions) -> Result<Self, Failure> {
-        let path = if let Some(path) = &options.directory {
-            files::create_directory(path).map_err(|error| Failure::directory(path, &error))?;
-            path.clone()
-        } else {
-            let name = format!("kelp-dev-{:016x}", rng()?.next_u64());
-            let path = files::temporary_on_disk().join(name);
-            files::create_new_directory(&path).map_err(|error| io_failure(&path, &error))?;
-            path
-        };
-        claim(&Layout::new(&path))?;
-        let path = files::absolute(&path).map_err(|error| io_failure(&path, &error))?;
-        if path.to_str().is_none() {
-            let problem = "the path must be UTF-8, because cluster.json names it";
-            return Err(Failure::unusable(&path, problem));
-        }
-        Ok(Self {
-            layout: Layout::new(&path),
-            temporary: options.directory.is_none(),
-        })
-    }
-
-    /// Removes a temporary directory unless `keep` is set.
-    fn close(self, keep: bool) {
-        if !self.temporary {
-            return;
-        }
-        let path = self.layout.root();
-        if keep {
-            terminal::message(format!(
-                "kept {path}: `kelp dev --dir {path}` resumes it",
-                path = for_shell(path.display())
-            ));
-        } else if let Err(error) = files::remove_directory(path) {
-            terminal::message(format!("cannot remove {}: {error}", path.display()));
-        }
-    }
-}
-
-/// Marks an empty directory as a development cluster. Refuses one with other contents, so that
-/// unrelated files are never reused or deleted.
-fn claim(layout: &Layout) -> Result<(), Failure> {
-    let root = layout.root();
-    if files::exists(&layout.marker()) || files::exists(&root.join(CLUSTER_FILE)) {
-        return Ok(());
-    }
-    let names = files::list(root).map_err(|error| io_failure(root, &error))?;
-    if let Some(name) = names.first() {
-        return Err(Failure::refused(format!(
-            "{} holds {name} and no development cluster: give an empty or absent directory \
-             with --dir",
-            root.display()
-        )));
-    }
-    let marker = layout.marker();
-    files::write_atomically(&marker, MARKER_TEXT).map_err(|error| Failure::directory(root, &error))
-}
-
-/// Resumes a cluster on its old ports, because its members know each other by address. The
-/// directory may have been renamed or copied.
-fn resume(
-    layout: &Layout,
-    mut cluster: ClusterFile,
-    options: &DevOptions,
-) -> Result<ClusterFile, Failure> {
-    for node in &mut cluster.nodes {
-        node.data_dir = layout.data(node.id);
-        node.log = layout.log(node.id);
-        // The nodes were copied together, so none is older than another.
-        origin::forget(&node.data_dir).map_err(|error| io_failure(&node.data_dir, &error))?;
-    }
-    cluster
-        .nodes
-        .retain(|node| !removal::is_removed(&node.data_dir));
-    let count = cluster.nodes.len();
-    if options
-        .nodes
-        .is_some_and(|wanted| usize::from(wanted) != count)
-    {
-        return Err(Failure::usage(format!(
-            "this directory holds a cluster of {count} nodes: \
-             leave out --nodes or choose another --dir"
-        )));
-    }
-    let mut ports = Vec::new();
-    for node in &mut cluster.nodes {
-        node.pid = None;
-        ports.push(ports_of(node).ok_or_else(|| {
-            Failure::usage("cluster.json does not name ports of this machine: choose another --dir")
-        })?);
-    }
-    // Nodes that were made before there was a Redis port get one now.
-    if ports.iter().any(|ports| ports.resp.is_none()) {
-        let base = options.resp_port.unwrap_or(RESP_PORT);
-        ports::add_resp(&mut ports, base, &rng()?)?;
-        for (node, ports) in cluster.nodes.iter_mut().zip(&ports) {
-            node.resp = ports.resp.map(ports::address);
-        }
-    }
-    if !ports::are_as_wanted(&ports, options.base_port, options.resp_port) {
-        return Err(Failure::usage(
-            "this cluster keeps the ports that it was made with: leave out --base-port and \
-             --resp-port",
-        ));
-    }
-    ports::check_free(&ports)?;
-    Ok(cluster)
 }
 
 fn ports_of(node: &ClusterNode) -> Option<NodePorts> {
@@ -404,29 +276,9 @@ fn create_empty(path: &Path) -> Result<(), Failure> {
     }
     Err(Failure::refused(format!(
         "{} holds the data of an earlier cluster whose {CLUSTER_FILE} is gone: bring it back, \
-         or choose another --dir",
+         delete the rest with --fresh, or choose another --dir",
         path.display()
     )))
-}
-
-/// Creates the CA, or reuses one from an interrupted start, and reissues all bundles. The old
-/// bundles are unused, because `cluster.json` does not exist yet.
-fn certify(layout: &Layout, count: u16, rng: &dyn Rng) -> Result<Authority, certs::CertsError> {
-    let clock = SystemClock::new();
-    let directory = layout.authority();
-    let authority = if files::exists(&directory.join(certs::AUTHORITY_KEY_FILE)) {
-        Authority::open(&directory)?
-    } else {
-        certs::init_authority(&directory, &clock, rng)?
-    };
-    for id in 1..=count {
-        let request = NodeRequest::local(NodeId::new(id));
-        let bundle = authority.issue_node(&request, &clock, rng)?;
-        bundle.replace(&layout.node_certs(id))?;
-    }
-    let bundle = authority.issue_client(CLIENT_NAME, LEAF_LIFETIME, &clock, rng)?;
-    bundle.replace(&layout.client_certs())?;
-    Ok(authority)
 }
 
 /// The child's arguments for `kelp start`.

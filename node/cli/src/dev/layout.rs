@@ -84,6 +84,11 @@ impl Layout {
         self.node(id).join("data")
     }
 
+    /// Held by a node while it uses its data.
+    pub(crate) fn data_lock(&self, id: u16) -> PathBuf {
+        self.data(id).join("LOCK")
+    }
+
     /// The log file of a node.
     pub(crate) fn log(&self, id: u16) -> PathBuf {
         self.node(id).join("kelp.log")
@@ -96,11 +101,18 @@ impl Layout {
 
     /// All nodes that have a log, also removed ones.
     pub(crate) fn ids(&self) -> io::Result<Vec<u16>> {
+        let mut ids = self.folder_ids()?;
+        ids.retain(|id| files::exists(&self.log(*id)));
+        Ok(ids)
+    }
+
+    /// All nodes that have a directory.
+    pub(crate) fn folder_ids(&self) -> io::Result<Vec<u16>> {
         let names = files::list(&self.root)?;
         let ids = names
             .iter()
             .filter_map(|name| name.strip_prefix('n')?.parse().ok());
-        Ok(ids.filter(|id| files::exists(&self.log(*id))).collect())
+        Ok(ids.collect())
     }
 
     /// The directory of one node.

@@ -100,8 +100,12 @@ pub(crate) fn from_base(base: u16, count: u16) -> Result<Vec<NodePorts>, PortErr
 
 /// The port of the console, from the id and the client port of any node.
 pub(crate) fn console(id: u16, client: u16) -> Option<u16> {
-    let base = client.checked_sub(id.checked_sub(1)?.checked_mul(NODE_STEP)?)?;
-    base.checked_add(CONSOLE_STEP)
+    base(id, client)?.checked_add(CONSOLE_STEP)
+}
+
+/// The base port, from the id and the client port of any node.
+pub(super) fn base(id: u16, client: u16) -> Option<u16> {
+    client.checked_sub(id.checked_sub(1)?.checked_mul(NODE_STEP)?)
 }
 
 /// Assigns Redis ports: `base` to the first node, counting up; or any free ones if `base` is 0.
@@ -171,14 +175,6 @@ pub(super) fn planned_or_free(
 /// Whether either option asks for free ports.
 pub(crate) fn are_any(base: Option<u16>, resp: Option<u16>) -> bool {
     base == Some(0) || resp == Some(0)
-}
-
-/// Whether `ports` start at the requested base ports; 0 and `None` match any.
-pub(crate) fn are_as_wanted(ports: &[NodePorts], base: Option<u16>, resp: Option<u16>) -> bool {
-    let is = |wanted: Option<u16>, port: u16| wanted.is_none_or(|base| base == 0 || base == port);
-    ports
-        .first()
-        .is_some_and(|first| is(base, first.client) && first.resp.is_none_or(|port| is(resp, port)))
 }
 
 /// Whether no port is used twice.

@@ -30,7 +30,9 @@ pub(super) fn walk(root: &Path, blocks: &[Block], tags: &[Tag]) -> Result<()> {
         );
     };
     let script = script(blocks, tags);
-    let server = Server::start(root, serve)?;
+    // The cluster of the user stays as it is, and each walk begins without data.
+    let data = tempfile::tempdir().context("cannot make a folder for the data")?;
+    let server = Server::start(root, serve, data.path())?;
     let status = building("bash")
         .args(["-euo", "pipefail", "-c", &script])
         .current_dir(root)
@@ -60,10 +62,11 @@ struct Server {
 
 impl Server {
     /// Starts the command and returns when it has printed a line that begins with `ready`.
-    fn start(root: &Path, block: &Block) -> Result<Self> {
+    fn start(root: &Path, block: &Block, data: &Path) -> Result<Self> {
         let mut child = building("bash")
             .args(["-euo", "pipefail", "-c", &block.text])
             .current_dir(root)
+            .env("XDG_DATA_HOME", data)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .process_group(0)

@@ -20,7 +20,7 @@ pub(super) struct Banner<'a> {
 }
 
 impl Banner<'_> {
-    /// Prints `ready`, the address of the console, the endpoints and what to try next.
+    /// Prints `ready`, the address of the console, the place of the data, the endpoints and what to try next.
     pub(super) fn print(&self) -> Result<(), Failure> {
         match terminal::data(self.text(&program()).as_bytes()) {
             // Keep the cluster running even if the reader closed the pipe.
@@ -40,6 +40,11 @@ impl Banner<'_> {
                 self.layout.root().display()
             ),
         ];
+        lines.push(if self.is_temporary {
+            "the data is deleted at the end".to_owned()
+        } else {
+            "the data stays there: the same command resumes it, and --fresh deletes it".to_owned()
+        });
         lines.extend(self.cluster.nodes.iter().map(|node| self.node_line(node)));
         lines.push("try, in another terminal:".to_owned());
         let commands = self.commands(program).into_iter();
@@ -51,11 +56,6 @@ impl Banner<'_> {
             let url = monitoring.grafana_url();
             lines.push(format!("for dashboards at {url}, run these two:"));
             lines.extend(monitoring.commands().map(|command| format!("  {command}")));
-        }
-        if self.is_temporary {
-            lines.push(
-                "the data is deleted at the end: to keep it, start with --dir DIR".to_owned(),
-            );
         }
         lines.push("stop the cluster with Ctrl-C".to_owned());
         lines.join("\n") + "\n"

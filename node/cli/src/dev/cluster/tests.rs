@@ -1,14 +1,18 @@
 //! A new directory becomes a complete cluster, and an existing one is taken as it is.
 
+use kelp_seams::{Clock, ManualClock, SystemClock};
+use kelp_server::security::certs::layout::certificate_in;
+use kelp_server::security::certs::{LEAF_LIFETIME, describe};
+
 use super::*;
 
 fn options(directory: &Path) -> DevOptions {
     DevOptions {
         nodes: None,
-        directory: Some(directory.to_owned()),
+        place: Place::Kept(directory.to_owned()),
         base_port: Some(0),
         resp_port: None,
-        keep: false,
+        is_fresh: false,
         restart: false,
     }
 }
@@ -46,6 +50,76 @@ fn a_resumed_cluster_keeps_its_ports_and_size() {
     assert_eq!(resumed(None, Some(0)), Ok(made.clone()));
     assert_eq!(resumed(Some(5), Some(0)), Err(Exit::Usage));
     assert_eq!(resumed(None, Some(9)), Err(Exit::Usage));
+}
+
+#[test]
+fn the_first_command_fits_a_cluster_whose_members_have_changed() {
+    let (directory, layout, mut made) = created();
+    let first = ports_of(&made.nodes.remove(0)).unwrap();
+    let options = DevOptions {
+        nodes: Some(3),
+        base_port: Some(first.client),
+        resp_port: first.resp,
+        ..options(directory.path())
+    };
+    assert_eq!(resume(&layout, made.clone(), &options), Ok(made));
+}
+
+#[test]
+fn a_resumed_cluster_takes_other_redis_ports() {
+    let (directory, layout, made) = created();
+    let used: Vec<_> = made.nodes.iter().filter_map(ports_of).collect();
+    let free = ports::cluster_mode(&used, None, &rng().unwrap()).unwrap();
+    let options = DevOptions {
+        resp_port: Some(free),
+        ..options(directory.path())
+    };
+    let resumed = resume(&layout, made.clone(), &options).unwrap();
+    assert_eq!(resumed.nodes[2].resp, Some(ports::address(free + 2)));
+    assert_eq!(resumed.nodes[2].peer, made.nodes[2].peer);
+}
+
+#[test]
+fn only_certificates_near_their_end_are_renewed() {
+    let (_directory, layout, cluster) = created();
+    let clock = ManualClock::new();
+    clock.set_wall(SystemClock::new().wall());
+    let ends = || {
+        [layout.node_certs(3), layout.client_certs()]
+            .map(|bundle| describe(&certificate_in(&bundle)).unwrap().not_after)
+    };
+    let before = ends();
+    for (passed, is_renewed) in [(LEAF_LIFETIME / 2, false), (LEAF_LIFETIME, true)] {
+        clock.advance(passed);
+        certificates::renew(&layout, &cluster, &clock, &rng().unwrap()).unwrap();
+        assert_eq!(ends() != before, is_renewed);
+        assert!(ends().iter().all(|end| *end > clock.wall()));
+    }
+}
+
+#[test]
+fn the_usual_place_needs_an_absolute_path() {
+    let place = |data: &str, home: &str| {
+        let environment = |name: &str| Some(if name == "HOME" { home } else { data }.to_owned());
+        Place::usual(4800, &environment).map_err(|failure| failure.exit)
+    };
+    let kept = Place::Kept("/data/kelp/dev/4800".into());
+    assert_eq!(place("/data", "/ann"), Ok(kept));
+    assert!(matches!(place("data", "/ann"), Ok(Place::Kept(path)) if path.starts_with("/ann")));
+    assert_eq!(place("", ""), Err(Exit::Usage));
+}
+
+#[test]
+fn a_fresh_start_deletes_only_what_the_command_has_made() {
+    let (directory, layout, _) = created();
+    let (root, place) = (directory.path(), options(directory.path()).place);
+    files::create_directory(&root.join("backups")).unwrap();
+    let refused = ClusterDir::open(&place).unwrap().clear().unwrap_err();
+    assert!(refused.message.contains("deletes nothing"), "{refused}");
+    assert!(files::exists(&layout.node(1)));
+    files::create(&layout.marker()).unwrap();
+    ClusterDir::open(&place).unwrap().clear().unwrap();
+    assert_eq!(files::list(root).unwrap(), ["KELP_DEV", "LOCK", "backups"]);
 }
 
 #[test]
@@ -131,7 +205,7 @@ fn the_announcement_begins_with_ready_and_names_every_endpoint() {
     );
     banner.is_temporary = false;
     let text = banner.text("kelp");
-    assert!(!text.contains("deleted"), "{text}");
+    assert!(text.lines().nth(3).unwrap().starts_with("the data stays"));
     assert!(text.starts_with("ready\nconsole http://127.0.0.1:4809\n"));
     assert!(text.contains(&cluster.endpoints()));
     assert!(text.contains("node 2 leader"));
@@ -139,16 +213,12 @@ fn the_announcement_begins_with_ready_and_names_every_endpoint() {
 
 #[test]
 fn a_temporary_directory_is_removed_unless_kept() {
-    let nowhere = DevOptions {
-        directory: None,
-        ..options(Path::new(""))
-    };
-    let cluster_dir = ClusterDir::open(&nowhere).unwrap();
+    let cluster_dir = ClusterDir::open(&Place::Temporary).unwrap();
     let path = cluster_dir.layout.root().to_owned();
     assert!(files::exists(&path));
     cluster_dir.close(false);
     assert!(!files::exists(&path));
-    let cluster_dir = ClusterDir::open(&nowhere).unwrap();
+    let cluster_dir = ClusterDir::open(&Place::Temporary).unwrap();
     let path = cluster_dir.layout.root().to_owned();
     cluster_dir.close(true);
     assert!(files::exists(&path));
@@ -160,7 +230,9 @@ fn a_foreign_directory_is_refused_and_left_alone() {
     let directory = tempfile::tempdir().unwrap();
     let precious = directory.path().join("n1");
     files::create_directory(&precious).unwrap();
-    let refused = ClusterDir::open(&options(directory.path())).err().unwrap();
+    let refused = ClusterDir::open(&options(directory.path()).place)
+        .err()
+        .unwrap();
     assert_eq!(refused.exit, Exit::Refused);
     assert!(refused.message.contains("holds n1"), "{refused}");
     assert_eq!(files::list(directory.path()).unwrap(), ["n1"]);
@@ -171,11 +243,14 @@ fn an_empty_directory_is_marked_and_taken_again() {
     let parent = tempfile::tempdir().unwrap();
     let directory = parent.path().join("new");
     for _ in 0..2 {
-        let cluster_dir = ClusterDir::open(&options(&directory)).unwrap();
+        let cluster_dir = ClusterDir::open(&options(&directory).place).unwrap();
         create(&cluster_dir.layout, &options(&directory)).unwrap();
         forget(&cluster_dir.layout, 3).unwrap();
     }
-    assert_eq!(files::list(&directory).unwrap(), ["KELP_DEV", "certs"]);
+    assert_eq!(
+        files::list(&directory).unwrap(),
+        ["KELP_DEV", "LOCK", "certs"]
+    );
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use kelp_command::{Failure, files, terminal};
 
+use super::directory::mismatch;
 use super::{
     DevOptions, NODES_DEFAULT, commit, create, io_failure, ports_of, prepare, resume, rng,
 };
@@ -13,7 +14,7 @@ use crate::dev::layout::Layout;
 use crate::dev::ports;
 use crate::dev::shards::{CLUSTER_PORT, DevShards, SHARDED_NODES_MAX};
 
-/// These are no fields of [`DevOptions`], because programs construct that by its fields.
+/// The options for shards, and for the ports that not every cluster has.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TopologyOptions {
     pub(crate) shards: Option<u16>,
@@ -82,14 +83,15 @@ impl TopologyOptions {
                 || differs(options.nodes.take(), shards.nodes_per_shard)
         });
         if has_other_options {
-            return Err(Failure::usage(
-                "this cluster keeps the shards that it was made with: leave out --shards and \
-                 --nodes, or choose another --dir",
-            ));
+            let property = shards.map_or_else(
+                || "without shards".to_owned(),
+                |own| format!("of --shards {} --nodes {}", own.count, own.nodes_per_shard),
+            );
+            return Err(mismatch(layout.root(), &property));
         }
         if shards.is_some_and(|shards| !shards.is_founded) {
             return Err(Failure::refused(format!(
-                "the first start in {} ended before all shards existed: delete the directory",
+                "the first start in {} ended before all shards existed: start again with --fresh",
                 layout.root().display()
             )));
         }

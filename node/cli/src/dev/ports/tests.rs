@@ -45,21 +45,6 @@ fn redis_ports_count_up_from_the_first_one_and_meet_no_other() {
 }
 
 #[test]
-fn ports_are_as_wanted_when_the_first_ones_are() {
-    let mut ports = from_base(4800, 3).unwrap();
-    add_resp(&mut ports, 6379, &SeededRng::new(7)).unwrap();
-    for (base, resp, expected) in [
-        (None, None, true),
-        (Some(4800), Some(6379), true),
-        (Some(0), Some(0), true),
-        (Some(4801), None, false),
-        (None, Some(6380), false),
-    ] {
-        assert_eq!(are_as_wanted(&ports, base, resp), expected);
-    }
-}
-
-#[test]
 fn free_ports_are_free() {
     let mut ports = any_free(3, &SeededRng::new(7)).unwrap();
     add_resp(&mut ports, 0, &SeededRng::new(8)).unwrap();
