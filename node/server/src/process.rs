@@ -22,7 +22,7 @@ use tokio::runtime::Builder;
 use tokio::time::timeout;
 
 use crate::base::read_threads::ReadThreads;
-use crate::config::{NodeSettings, RedisSettings, StartSettings, memory, variables};
+use crate::config::{NodeSettings, RedisSettings, StartSettings, memory};
 use crate::node::{Node, NodeExtras, NodeLimits, NodeNetwork, Refusal};
 use crate::observe::logs;
 use crate::ports::http::OpenConsole;
@@ -76,9 +76,6 @@ pub fn run(
             supported = KNOWN_FEATURES.newest,
             "feature_version_max is set: the node refuses a cluster above it, as an older program does"
         );
-    }
-    for problem in variables::misspelt() {
-        tracing::warn!(problem, "an environment variable is ignored");
     }
     for problem in &process.warnings {
         tracing::warn!(problem, "an option may not do what is meant");

@@ -80,18 +80,20 @@ impl Host {
 }
 
 #[test]
-fn a_misspelt_variable_is_reported_by_the_check_and_by_the_node() {
+fn a_misspelt_variable_is_refused_by_the_check_and_by_the_node() {
     let host = Host::new();
     host.certify("ca", "");
-    for (flags, exit) in [("--dir data --certs ca1", 0), ("--certs ca1", 2)] {
+    for flags in ["--dir data --certs ca1", "--certs ca1"] {
         let kelp = host.kelp.with_variables(&[("KELP_DATA_DIR", "data")]);
-        let messages = kelp
-            .check(&format!("config check {flags}"), exit, "")
-            .errors;
+        let messages = kelp.check(&format!("config check {flags}"), 2, "").errors;
         assert!(messages.contains("did you mean KELP_DIR?"), "{messages}");
     }
-    let (_node, log) = host.start("--dir data --certs ca1", &[("KELP_AUHT", "true")]);
-    assert!(log.contains("KELP_AUHT is not an option"), "{log}");
+    let kelp = host.kelp.with_variables(&[("KELP_AUHT", "true")]);
+    kelp.check(
+        "start --dir data --certs ca1",
+        2,
+        "KELP_AUHT is not an option",
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Finds environment variables that are nearly an option.
 //!
-//! Unlike a key in the file, an unknown variable is no error: the environment is shared with other
-//! commands and with the platform. So only those that look like a slip are reported.
+//! Unlike a key in the file, not each unknown variable is an error: the environment is shared with other
+//! commands and with the platform. So only those that look like a slip are refused.
 
 use super::options::{OPTIONS, OptionSpec};
 
@@ -55,7 +55,7 @@ pub(crate) fn misspelling(variable: &str, value: &str) -> Option<String> {
     });
     let (_, meant) = ranked.min()?;
     Some(format!(
-        "{variable} is not an option and has no effect, did you mean {meant}?"
+        "{variable} is not an option, did you mean {meant}?"
     ))
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit
     match args.command {
         ConfigCommand::Check { options } => {
             let settings = settings(&options, environment)?;
-            let warnings = [variables::misspelt(), settings.warnings].concat();
+            let warnings = settings.warnings;
             if warnings.is_empty() {
                 terminal::message("the configuration is sound");
             }

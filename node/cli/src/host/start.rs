@@ -147,10 +147,15 @@ pub(crate) fn settings(
     environment: Environment<'_>,
 ) -> Result<StartSettings, Failure> {
     let merged = options.merge(environment)?;
-    StartSettings::check(&merged).map_err(|problems| {
-        let failure = Failure::usage(problems.to_string());
-        variables::misspelt().iter().fold(failure, Failure::hint)
-    })
+    let (checked, misspelt) = (StartSettings::check(&merged), variables::misspelt());
+    match checked {
+        Ok(settings) if misspelt.is_empty() => Ok(settings),
+        Ok(_) => Err(Failure::usage(misspelt.join("; "))),
+        Err(problems) => {
+            let failure = Failure::usage(problems.to_string());
+            Err(misspelt.iter().fold(failure, Failure::hint))
+        }
+    }
 }
 
 pub(crate) fn run(args: &StartArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
