@@ -28,6 +28,8 @@ mod context;
 mod ending;
 mod error;
 mod event;
+#[doc(hidden)]
+pub mod event_channels;
 pub mod eviction;
 #[doc(hidden)]
 pub mod expiry_index;

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 
+use crate::event_channels::check_unreserved;
 use crate::route::NodeCommand::{AllNodes, Subscribe, Unsubscribe};
 use crate::route::{AllNodesCommand, DirectCommand};
 use crate::subscribers::Topic;
 use crate::table::{commands, help};
-use crate::{Context, Event, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
+use crate::{Context, EXACT_FEATURES, Event, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
 commands! {
     PubSub:
@@ -45,6 +46,9 @@ commands! {
 }
 
 fn publish(context: &mut Context<'_>, arguments: &[Bytes], topic: Topic) -> Result<Reply> {
+    if context.has_features(EXACT_FEATURES) {
+        check_unreserved(&arguments[1])?;
+    }
     // Copies, so that a queued message does not retain the whole request.
     let [channel, payload] = [1, 2].map(|at| Bytes::copy_from_slice(&arguments[at]));
     context.charge(3 * (channel.len() + payload.len()) as u64)?;

@@ -38,7 +38,8 @@ use events::Switch;
 
 pub(crate) use commands::NO_MASTER;
 pub(crate) use commands::check_master_name;
-pub(crate) use events::{EVENT_CHANNELS, check_rights, event_refusal, is_event_channel};
+pub(crate) use events::{check_rights, event_refusal};
+pub(crate) use kelp_redis::event_channels::{EVENT_CHANNELS, is_event_channel};
 
 /// The interval of the reports. A dead node is noticed within it, if no client asks earlier.
 const PERIOD: Duration = Duration::from_millis(200);

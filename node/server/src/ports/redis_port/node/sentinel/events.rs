@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use kelp_redis::acl::{MissingRight, Rights};
-use kelp_redis::arguments::shown;
 use kelp_redis::command::Command;
+use kelp_redis::event_channels::{check_unreserved, is_event_channel};
 use kelp_redis::route::{DirectCommand, NodeCommand, Route};
 use kelp_redis::subscribers::Topic;
 use kelp_seams::Monotonic;
@@ -14,27 +14,6 @@ use kelp_seams::Monotonic;
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::Endpoint;
 use crate::ports::redis_port::subscriptions::Message;
-
-/// The channels of Redis Sentinel on which client libraries act. Other names with a sign, such as
-/// phone numbers, belong to applications.
-pub(crate) const EVENT_CHANNELS: [&str; 16] = [
-    "+switch-master",
-    "+sdown",
-    "-sdown",
-    "+odown",
-    "-odown",
-    "+convert-to-slave",
-    "+elected-leader",
-    "+failover-end",
-    "+failover-end-for-timeout",
-    "+fix-slave-config",
-    "+replica-reconf-done",
-    "+reset-master",
-    "+role-change",
-    "+sentinel",
-    "+slave",
-    "+slave-reconf-done",
-];
 
 /// A change of the node that clients are sent to.
 pub(super) struct Switch<'a> {
@@ -64,11 +43,6 @@ impl Switch<'_> {
     }
 }
 
-pub(crate) fn is_event_channel(channel: &[u8]) -> bool {
-    matches!(channel.first(), Some(b'+' | b'-'))
-        && EVENT_CHANNELS.iter().any(|own| own.as_bytes() == channel)
-}
-
 /// Like [`Rights::check_in`], but a subscription that can only receive events needs no rule about
 /// channels. Clients follow the events with the login of their application.
 pub(crate) fn check_rights(
@@ -91,14 +65,8 @@ pub(crate) fn check_rights(
 }
 
 /// The error for PUBLISH or SPUBLISH on such a channel. The arity was checked.
-///
-/// A script gets no error, because its replies are part of the log format. Its message is dropped.
 pub(crate) fn event_refusal(command: &Command, arguments: &[Bytes]) -> Option<Failure> {
     let is_publish = matches!(command.route, Route::Direct(DirectCommand::Publish(_)));
-    (is_publish && is_event_channel(&arguments[1])).then(|| {
-        Failure::new(format!(
-            "ERR the channel '{}' is reserved for the events of Sentinel",
-            shown(&arguments[1])
-        ))
-    })
+    let checked = is_publish.then(|| check_unreserved(&arguments[1]))?;
+    checked.err().map(Failure::from)
 }
