@@ -46,7 +46,7 @@ commands! {
         "Returns how often a key is used, under an LFU policy.";
     "object|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "6.2.0" "Lists the subcommands.";
     "object|idletime" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::access, "2.2.3"
-        "Returns 0: access times are not stored.";
+        "Returns an error: access times are not stored.";
     "object|refcount" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::refcount, "2.2.3"
         "Returns 1: values are not shared.";
     "persist" 2 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Persist)) => expiry::persist, "2.2.0"

@@ -76,7 +76,8 @@ impl Settings {
     pub fn parameters(&self) -> [(&'static str, String); 3] {
         let has_all = self.classes & ALL_TYPES == ALL_TYPES;
         let first = if has_all { Class::New as usize } else { 0 };
-        let letters = (first..LETTERS.len())
+        // No event has the last class, which older versions have stored.
+        let letters = (first..Class::Miss as usize)
             .filter(|bit| self.classes >> bit & 1 == 1)
             .map(|bit| char::from(LETTERS[bit]));
         let letters = has_all.then_some('A').into_iter().chain(letters);
@@ -173,7 +174,7 @@ pub fn refusal(name: &[u8], reason: &str) -> Error {
 }
 
 /// Reads a size such as `100mb`.
-fn memory_value(text: &[u8]) -> Option<u64> {
+pub fn memory_value(text: &[u8]) -> Option<u64> {
     let (digits, unit) =
         text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count());
     let unit = match &arguments::keyword(unit)[..] {

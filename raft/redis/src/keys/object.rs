@@ -8,12 +8,16 @@ use crate::layout::{HEAD_BYTES, prefix_span, record_key};
 use crate::number::parse_integer;
 use crate::stored::{Body, Stored};
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result};
+use crate::{Context, Direction, EXACT_FEATURES, Error, Kind, PAGES_FEATURES, Reply, Result};
 
 /// The longest string that Redis calls `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
 /// The default SAMPLES, as in Redis.
 const SAMPLE_COUNT: u64 = 5;
+
+const NO_IDLE_TIME: &str = "ERR idle time is not tracked: Kelp stores no access times";
+const NESTED_FREQUENCY: &str =
+    "ERR access frequency is known only on the Redis port, outside scripts and transactions";
 
 pub(super) fn encoding(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let Some(value) = context.lookup_stored(&arguments[2])? else {
@@ -41,15 +45,22 @@ pub(super) fn refcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
         .map_or(Reply::Null, |_| Reply::Integer(1)))
 }
 
-/// FREQ and IDLETIME.
+/// FREQ and IDLETIME. The Redis port replaces the 0 of FREQ by what its samples show.
 pub(super) fn access(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     if context.lookup_stored(&arguments[2])?.is_none() {
         return Ok(Reply::Null);
     }
     let is_lfu = context.environment.settings.policy().ends_with("lfu");
+    // A read view has no settings, and its reply is not replicated.
+    let is_view = !context.environment.is_replicated;
+    let is_exact = is_view || context.has_features(EXACT_FEATURES);
     let reason = match (is(&arguments[1], "freq"), is_lfu) {
+        (true, _) if is_exact && context.is_nested && (is_lfu || is_view) => {
+            return Err(Error::of(NESTED_FREQUENCY));
+        }
         (true, false) => "not selected, access frequency",
         (false, true) => "selected, idle time",
+        (false, false) if is_exact => return Err(Error::of(NO_IDLE_TIME)),
         _ => return Ok(Reply::Integer(0)),
     };
     Err(Error::new(format!(

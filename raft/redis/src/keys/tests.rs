@@ -207,3 +207,58 @@ fn renamed_hash_schedules_the_sweep_of_its_fields() {
     let due = Deadline::Date(server.environment.clock + 50);
     assert!(server.store.rows.contains_key(&expiry_key(due, 0, b"b")));
 }
+
+/// The events are those of Redis 8.8.
+#[test]
+fn a_deadline_in_the_past_sends_the_events_of_redis() {
+    for case in [
+        "del k; set k w pxat 1; ",
+        "set k v; set k w exat 1 get; del",
+        "set k v; set k w pxat 1 nx; ",
+        "set k v; getex k pxat 1; del",
+        "set k v; expire k 0; del",
+        "set k v; pexpire k -5; del",
+        "set k v; expireat k 1; del",
+        "del k; msetex 1 k w pxat 1; new set expire expired",
+        "hset k f v g v; hexpire k 0 fields 1 f; hdel",
+        "hset k f v; hgetex k pxat 1 fields 1 f; hdel del",
+        "del k; hsetex k pxat 1 fields 1 f w; new hset hdel del",
+        "hset k f v; hsetex k pxat 1 fields 1 z w; hset hdel",
+        "hset k f v; hsetex k ex 0 fields 1 f w; hset hdel del",
+    ] {
+        let parts: Vec<_> = case.split("; ").collect();
+        let mut server = Server::new();
+        server.notify(b"KAn");
+        server.run(parts[0]);
+        let events = server.messages(parts[1]).join(&b' ');
+        assert_eq!(String::from_utf8_lossy(&events), parts[2], "{case}");
+        server.assert_no_orphans();
+    }
+}
+
+#[test]
+fn old_entries_keep_their_idle_times_and_events() {
+    let mut server = Server::new();
+    server.notify(b"KAn");
+    server.run("set k v");
+    server.check_start("object idletime k", "-ERR idle time is not tracked");
+    server.check("object idletime none", "$-1");
+    server.features = crate::EXACT_FEATURES - 1;
+    server.check("object idletime k", ":0");
+    assert_eq!(
+        server.messages("set k w pxat 1"),
+        ["set", "expire", "expired"]
+    );
+    assert_eq!(server.messages("hsetex k pxat 1 fields 1 f w"), [""; 0]);
+}
+
+#[test]
+fn a_script_gets_no_access_frequency() {
+    let mut server = Server::new();
+    server.run("kelp.configure maxmemory-policy allkeys-lfu");
+    server.run("set k v");
+    let script = "eval \"return redis.pcall('object', 'freq', 'k')\" 0";
+    server.check_start(script, "-ERR access frequency is known only");
+    server.features = crate::EXACT_FEATURES - 1;
+    server.check(script, ":0");
+}

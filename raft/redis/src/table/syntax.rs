@@ -144,7 +144,7 @@ fn the_data_commands_accept_each_form_of_their_syntax() {
             }
         }
     }
-    // The fixture's eviction policy counts no frequencies.
+    // The fixture's eviction policy counts no frequencies, and no policy has idle times.
     let names: Vec<_> = refused.iter().map(|(name, ..)| *name).collect();
-    assert_eq!(names, ["object|freq"], "{refused:#?}");
+    assert_eq!(names, ["object|freq", "object|idletime"], "{refused:#?}");
 }

@@ -9,7 +9,8 @@ from support.resp import Words
 # Data commands without a case, each with the reason.
 LEFT_OUT = {
     "FLUSHALL": "the same as FLUSHDB, for each database",
-    "OBJECT|FREQ": "needs an eviction policy under which OBJECT IDLETIME fails",
+    "OBJECT|FREQ": "needs an eviction policy",
+    "OBJECT|IDLETIME": "is an error for each key",
     "SSUBSCRIBE": "its key is a channel",
     "SUNSUBSCRIBE": "its key is a channel",
     "SPUBLISH": "its key is a channel",

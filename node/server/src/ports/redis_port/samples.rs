@@ -15,7 +15,7 @@ use super::execute::Call;
 use super::peers::{ask_all, call_node};
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
-use crate::ports::failure::Result;
+use crate::ports::failure::{Failure, Result};
 
 /// The pause between reports, which equals the period of the leader's checks.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -42,7 +42,8 @@ impl Samples {
 /// OBJECT FREQ: the uses that all nodes know of, on the scale of Redis. There a new key has 5,
 /// and each step takes about ten more uses than the one before.
 pub(super) async fn object_frequency(context: &RedisContext, call: &Arc<Call>) -> Result<Reply> {
-    let checked = context.trial(call).await?.reply;
+    let mut checked = context.execute(call).await?.reply;
+    let checked = Reply::decode(&mut checked).ok_or(Failure::of("ERR malformed reply"))?;
     if !matches!(checked, Reply::Integer(_)) {
         return Ok(checked);
     }

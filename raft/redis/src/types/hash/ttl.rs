@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::fields::{Field, Hash, has_passed};
 use crate::arguments::{at_least, integer, is, keyword, next, next_many, shown};
 use crate::keys::expiry::TimeForm;
-use crate::{Context, Error, Reply, Result};
+use crate::{Class, Context, EXACT_FEATURES, Error, Reply, Result};
 
 /// The latest deadline that Redis accepts for a field, in Unix milliseconds.
 const DATE_MAX: u64 = (1 << 46) - 1;
@@ -129,9 +129,26 @@ pub(super) fn hsetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     }
     match options.date {
         None => hash.save(context, &["hset"])?,
+        Some(_) if !hash.is_changed && context.has_features(EXACT_FEATURES) => {
+            notify_passing_fields(context, &arguments[1], hash.collection.count == 0);
+        }
         date => hash.save(context, &["hset", event_of(context, date)])?,
     }
     Ok(Reply::Integer(1))
+}
+
+/// Sends the events of new fields whose deadline has passed, as if they were written and deleted.
+fn notify_passing_fields(context: &mut Context<'_>, key: &[u8], is_new: bool) {
+    // Only the log delivers events.
+    context.effects.has_changed_data = true;
+    if is_new {
+        context.notify(Class::New, "new", key);
+    }
+    context.notify(Class::Hash, "hset", key);
+    context.notify(Class::Hash, "hdel", key);
+    if is_new {
+        context.notify(Class::Generic, "del", key);
+    }
 }
 
 fn reply_per_field(names: &[Bytes], reply: impl FnMut(&Bytes) -> Result<Reply>) -> Result<Reply> {

@@ -11,7 +11,9 @@ use crate::opcode::{KeyWrite, Ttl};
 use crate::own::parse_revision;
 use crate::segments::Text;
 use crate::stored::Stored;
-use crate::{Class, Context, Deadline, Error, Kind, OWN_COMMANDS_FEATURES, Reply, Result};
+use crate::{
+    Class, Context, Deadline, EXACT_FEATURES, Error, Kind, OWN_COMMANDS_FEATURES, Reply, Result,
+};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::of_set(slices(&arguments[3..]))?;
@@ -289,10 +291,21 @@ impl<'a> Options<'a> {
         let holds = self.condition.map_or(Ok(true), |(condition, operand)| {
             condition.holds(context, key, old.as_ref(), operand)
         })?;
-        if holds {
+        let is_past = context.has_expired(deadline) && context.has_features(EXACT_FEATURES);
+        // As in Redis 8, SET then only deletes, and MSETEX writes a key that expires.
+        if holds && is_past && !is(&arguments[0], "msetex") {
+            context.check_string_length(text.len() as u64)?;
+            context.check_key_length(key)?;
+            if let Some(old) = &old {
+                delete(context, key, old)?;
+            }
+        } else if holds {
             let old_deadline = old.as_ref().and_then(|old| old.deadline);
             let kept = old_deadline.filter(|_| self.has_ttl_word);
             context.set_string(key, old.as_ref(), text, deadline.or(kept))?;
+            if is_past && old.is_none() {
+                context.notify(Class::New, "new", key);
+            }
             context.notify(Class::String, "set", key);
             if let Some(deadline) = deadline {
                 context.notify(Class::Generic, "expire", key);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kelp_raft::{SyncMode, SyncModeError, value_bytes_max};
 use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
-use kelp_redis::settings::refusal;
+use kelp_redis::settings::{memory_value, refusal};
 use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
 use kelp_wire::RespVersion;
@@ -48,11 +48,11 @@ const NUMBERS: [(&str, i64, i64, i64); 4] = [
     ("tracking-table-max-keys", 1_000_000, 0, i64::MAX),
 ];
 
-/// Parameters that only tune Redis' memory layout or scheduling, with their defaults. Setup scripts
-/// set them, so they are remembered; they have no effect. `ziplist` is an old name of `listpack`.
-const TUNING: [(&str, &str); 25] = [
+/// Parameters that only tune Redis' memory layout or scheduling, with their defaults. They promise
+/// a client nothing, and setup scripts set them, so they are checked and remembered. `ziplist` is an
+/// old name of `listpack`.
+const TUNING: [(&str, &str); 23] = [
     ("activerehashing", "yes"),
-    ("busy-reply-threshold", "5000"),
     ("hash-max-listpack-entries", "512"),
     ("hash-max-listpack-value", "64"),
     ("hll-sparse-max-bytes", "3000"),
@@ -64,7 +64,6 @@ const TUNING: [(&str, &str); 25] = [
     ("lazyfree-lazy-user-flush", "no"),
     ("list-compress-depth", "0"),
     ("list-max-listpack-size", "-2"),
-    ("lua-time-limit", "5000"),
     ("maxmemory-samples", "5"),
     ("rdbcompression", "yes"),
     ("dynamic-hz", "yes"),
@@ -246,6 +245,9 @@ fn check_parameters(context: &RedisContext, pairs: &[Bytes]) -> Result<Update> {
         if !seen.insert(name.clone()) {
             return refuse("duplicate parameter");
         } else if Settings::default().set(name.as_bytes(), value)? {
+            if name == "notify-keyspace-events" && value.contains(&b'm') {
+                return refuse("the class 'm' is not supported: reads send no keymiss events");
+            }
             update.replicated.extend_from_slice(pair);
         } else if name == "appendfsync" {
             update.sync_mode = Some(shown(value).parse().map_err(|error| sync_refusal(&error))?);
@@ -262,7 +264,10 @@ fn check_parameters(context: &RedisContext, pairs: &[Bytes]) -> Result<Update> {
                 }
                 Err(_) => return refuse("argument couldn't be parsed into an integer"),
             }
-        } else if TUNING.iter().any(|(known, _)| *known == name) {
+        } else if let Some((_, default)) = TUNING.iter().find(|(known, _)| *known == name) {
+            if let Some(reason) = tuning_refusal(&name, default, value) {
+                return refuse(reason);
+            }
             update.tuning.push((name, shown(value).into_owned()));
         } else if !is(value, now) {
             return refuse("can't set immutable config");
@@ -271,12 +276,26 @@ fn check_parameters(context: &RedisContext, pairs: &[Bytes]) -> Result<Update> {
     Ok(update)
 }
 
+/// Why `value` is not of the type of a tuning parameter.
+fn tuning_refusal(name: &str, default: &str, value: &[u8]) -> Option<&'static str> {
+    if !matches!(default, "yes" | "no") {
+        let is_number = integer(value).is_ok() || memory_value(value).is_some();
+        return (!is_number).then_some("argument couldn't be parsed into an integer");
+    }
+    let is_known = is(value, "yes")
+        || is(value, "no")
+        || (name == "sanitize-dump-payload" && is(value, "clients"));
+    (!is_known).then_some("argument must be 'yes' or 'no'")
+}
+
 fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
     let raft = &context.replica().raft;
     let fixed = [
         ("acl-pubsub-default", "resetchannels"),
         ("appendonly", "yes"),
+        ("busy-reply-threshold", "5000"),
         ("latency-tracking", "yes"),
+        ("lua-time-limit", "5000"),
         ("min-replicas-to-write", "0"),
         ("replica-read-only", "no"),
         ("save", ""),
