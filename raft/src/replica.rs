@@ -171,7 +171,10 @@ impl Raft {
         if !is_fresh {
             return Ok(None);
         }
-        let view = self.inner.state.view().asked_at(point.time);
+        // The time of the point was taken within its round, so this is not before now.
+        let elapsed = u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        let time = StampMillis::new(point.time.get().saturating_add(elapsed));
+        let view = self.inner.state.view().asked_at(time);
         let applied = view.applied()?;
         let is_enough = applied >= Some(point.index) && applied >= index;
         Ok(is_enough.then_some(view))

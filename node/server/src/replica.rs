@@ -38,7 +38,7 @@ use proposer::Proposer;
 use proposer::outbox::{WriteOutcome, WriteRefusal};
 use proposer::own_write::QueuedWrite;
 use proposer::packer::Packer;
-use read_views::ExpiryWait;
+use read_views::ClockWait;
 
 /// One Raft group on this node, without node-wide parts such as ports, links and the disk.
 pub struct Replica {
@@ -54,7 +54,7 @@ pub struct Replica {
     pub(crate) shards: Arc<shard::Shards>,
     pub(crate) hold: UpgradeHold,
     apply_lag: Mutex<ApplyLag>,
-    expiry_wait: ExpiryWait,
+    clock_wait: ClockWait,
 }
 
 impl Replica {
@@ -76,7 +76,7 @@ impl Replica {
             clock,
             hold: UpgradeHold::default(),
             apply_lag: Mutex::default(),
-            expiry_wait: ExpiryWait::new(Arc::clone(&seams.executor)),
+            clock_wait: ClockWait::default(),
         }
     }
 

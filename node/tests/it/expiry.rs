@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kelp_client::{
-    Client, ClientError, Condition, Expiry, Operation, Outcome, Record, RequestOptions, Status,
-    Transaction,
+    Client, ClientError, Condition, Consistency, Expiry, Operation, Outcome, Record,
+    RequestOptions, ScanOptions, Status, Transaction,
 };
 use tokio::time::Instant;
 
@@ -12,7 +12,7 @@ use crate::cluster::{TestCluster, wait_until};
 
 const TTL: Duration = Duration::from_millis(700);
 
-/// Time allowed for an expiry: a check every 100 ms, plus a write on a busy machine.
+/// Time allowed for an expiry on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 async fn record(client: &Client, key: &str) -> Option<Record> {
@@ -41,6 +41,46 @@ async fn a_key_disappears_by_itself_and_not_too_early() {
     // Not only hidden: nothing is left of it on any node.
     let is_swept = |at: usize| cluster.nodes[at].first_deadline().is_none();
     wait_until(|| (0..3).all(is_swept));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn no_read_has_a_key_before_its_sweep() {
+    let cluster = TestCluster::start(3);
+    let (short, max_age) = (Duration::from_millis(10), Duration::from_mins(1));
+    for node in 0..3 {
+        let client = cluster.client(node);
+        client.put("a", "").await.expect("executed");
+        client.put("b", "").await.expect("executed");
+        let expire = async || {
+            let options = RequestOptions::ttl(short);
+            client.put_with("k", "v", &options).await.expect("executed");
+            // A stale read then needs no round, and has the key.
+            record(&client, "a").await;
+            tokio::time::sleep(short).await;
+        };
+        for consistency in [Consistency::Linearizable, Consistency::Stale { max_age }] {
+            let request = RequestOptions {
+                consistency,
+                ..RequestOptions::default()
+            };
+            expire().await;
+            assert_eq!(client.get_with("k", &request).await, Ok(None));
+            for snapshot in [false, true] {
+                expire().await;
+                let mut scan = client.scan(ScanOptions {
+                    page_records_max: Some(1),
+                    snapshot,
+                    request,
+                    ..ScanOptions::default()
+                });
+                let mut keys = Vec::new();
+                while let Some(page) = scan.next_page().await.expect("served") {
+                    keys.extend(page.records.into_iter().map(|record| record.key));
+                }
+                assert_eq!(keys, ["a", "b"], "{consistency:?}, snapshot: {snapshot}");
+            }
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -75,7 +75,7 @@ pub enum StateError {
         /// The limit of a value.
         bytes_max: usize,
     },
-    /// See [`StateView::refuse_overdue`].
+    /// See [`StateView::asked_at`].
     #[error("a key is past its deadline, and the cluster cannot commit its expiry; try again")]
     Overdue,
     /// A key or value is malformed. The text reaches the status and the log, so it has only the

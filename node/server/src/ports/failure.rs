@@ -135,6 +135,11 @@ impl Failure {
         Self::BROKEN_READ
     }
 
+    /// Whether it is that of a read which has met an overdue key.
+    pub(crate) fn is_overdue(&self) -> bool {
+        *self == Self::of_read(&StateError::Overdue)
+    }
+
     /// The inverse of [`Failure::status`] and [`Failure::status_text`].
     pub(crate) fn with_status(status: Status, text: impl Into<Bytes>) -> Self {
         let effect = match status {

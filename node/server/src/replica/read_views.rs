@@ -1,161 +1,86 @@
-//! The views for the linearizable reads of clients.
+//! The views for the linearizable reads of clients, and the entry that a read of an overdue key needs.
 //!
-//! Keys expire only when an entry moves the clock, and a leader can confirm reads while it commits
-//! nothing. So these views refuse a key that is long overdue. To keep that rare, reads first wait
-//! for the sweep if the state has such a deadline (docs/adr/0010).
+//! Keys expire only when an entry moves the clock. A read that meets a key whose deadline has passed
+//! since the last entry cannot call it absent, because a renewal may be in the log. So it waits until
+//! the clock of the state has reached the time of its request, and runs again (docs/adr/0090).
 //!
-//! Invariant: while no entry is applied, reads wait only once. Transcript: `late_expiry`.
+//! Invariant: after a wait without any entry, reads are refused at once. Transcript: `late_expiry`.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
-use kelp_raft::{Deadline, LogIndex, Raft, ReadError, ReplicatedTime, StateError, StateView};
-use kelp_seams::Executor;
-use tokio::time::{Instant, timeout_at};
+use kelp_raft::{LogIndex, Operation, ReadError, StampMillis, StateError, StateView};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Replica, maintenance};
+use super::Replica;
+use super::proposer::outbox::WriteOutcome;
 use crate::base::lock::lock;
 
-/// The longest wait for the sweep. It leaves the reads of other keys most of their deadline.
-const WAIT_MAX: Duration = Duration::from_secs(1);
+/// The longest wait for the clock. It outlasts an election, and ends before the reply timer of the
+/// Redis port does.
+const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The longest wait for a search. With a slow disk, it delays the reads from memory too.
-const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
+/// After this time of refusals a read tries again, because an idle cluster shows no end of a stall.
+const REFUSAL_TIME: Duration = Duration::from_secs(10);
 
-/// A renewed key stays in the index under its former deadline until the sweep moves it, so a search
-/// begins this far in the past. Before that, it would mostly pass tombstones.
-const SEARCHED_PAST_MS: u64 = 1_000;
+/// The pause after a write that has failed, and the longest one for a leader whose clock is behind.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Decides whether reads wait for the sweep.
-pub(super) struct ExpiryWait {
-    executor: Arc<dyn Executor>,
-    known: Mutex<Option<FirstDeadlines>>,
-    /// Held during a search, so that all connections share it.
-    searching: tokio::sync::Mutex<()>,
-}
+/// A command that changes nothing, at any feature version.
+const NO_CHANGE: Operation = Operation::RaiseFeatures { version: 1 };
 
-/// The result of a search, which holds until the next entry is applied.
-struct FirstDeadlines {
-    applied: Option<LogIndex>,
-    /// One for each time scale; none if the search has failed.
-    first: [Option<Deadline>; 2],
-    /// Set by the first read that waits.
-    wait_end: Option<Instant>,
-}
-
-/// What reads need before they are served.
-enum Need {
-    Nothing,
-    Search,
-    NextEntry { until: Instant },
-}
-
-impl ExpiryWait {
-    pub(super) fn new(executor: Arc<dyn Executor>) -> Self {
-        Self {
-            executor,
-            known: Mutex::default(),
-            searching: tokio::sync::Mutex::default(),
-        }
-    }
-
-    /// `applied` and `time` must be read before `view` is taken, so that it includes them.
-    #[inline]
-    fn need(&self, view: &StateView, applied: Option<LogIndex>, time: ReplicatedTime) -> Need {
-        let Some(overdue) = view.overdue_time(time) else {
-            return Need::Nothing;
-        };
-        let mut known = lock(&self.known);
-        let Some(known) = known.as_mut().filter(|known| known.applied == applied) else {
-            return Need::Search;
-        };
-        if !known
-            .first
-            .iter()
-            .flatten()
-            .any(|first| overdue.has_reached(*first))
-        {
-            return Need::Nothing;
-        }
-        let now = Instant::now();
-        match *known.wait_end.get_or_insert(now + WAIT_MAX) {
-            until if now < until => Need::NextEntry { until },
-            _ => Need::Nothing,
-        }
-    }
-
-    async fn search(&self, raft: &Raft) {
-        let deadline = Instant::now() + SEARCH_TIME_MAX;
-        // The lock is fair, so its holders until then have earlier deadlines.
-        let _searching = self.searching.lock().await;
-        let (applied, state) = (raft.last_applied(), raft.state());
-        if lock(&self.known)
-            .as_ref()
-            .is_some_and(|known| known.applied == applied)
-        {
-            return;
-        }
-        let search = maintenance::read(&*self.executor, move || first_deadlines(&state.view()));
-        let first = timeout_at(deadline, search).await.ok().flatten();
-        *lock(&self.known) = Some(FirstDeadlines {
-            applied,
-            first: first.unwrap_or_default(),
-            wait_end: None,
-        });
-    }
+/// What the reads that wait for the clock share.
+#[derive(Default)]
+pub(super) struct ClockWait {
+    /// Held by the read that writes. Its entry serves all that were waiting when it was proposed.
+    turn: tokio::sync::Mutex<()>,
+    /// The last applied entry during a wait that saw no other, and the end of the refusals.
+    stall: Mutex<Option<(Option<LogIndex>, Instant)>>,
 }
 
 impl Replica {
-    /// A view for all reads that arrived before this call, if that needs no message and no wait.
-    #[inline]
-    pub(crate) fn view_alone(&self) -> Option<StateView> {
-        let (applied, time) = self.raft.last_applied_with_time();
-        let mut view = self.raft.view_alone()?;
-        view.refuse_overdue();
-        matches!(self.expiry_wait.need(&view, applied, time), Need::Nothing).then_some(view)
-    }
-
     /// A view for all reads that arrived before this call. `time_max` bounds the wait for the
     /// leader, and again that for apply.
     pub(crate) async fn confirmed_view(&self, time_max: Duration) -> Result<StateView, ReadError> {
-        let raft = &self.raft;
-        let point = raft.read_index(time_max).await?;
-        raft.wait_applied(point.index, time_max).await?;
-        let mut end = None;
-        loop {
-            let (applied, time) = raft.last_applied_with_time();
-            let mut view = raft.state().view().asked_at(point.time);
-            view.refuse_overdue();
-            let until = match self.expiry_wait.need(&view, applied, time) {
-                Need::Nothing => return Ok(view),
-                Need::Search => None,
-                Need::NextEntry { until } => Some(until),
-            };
-            let now = Instant::now();
-            let end = *end.get_or_insert(now + WAIT_MAX);
-            if now >= end {
-                return Ok(view);
+        let point = self.raft.read_index(time_max).await?;
+        self.raft.wait_applied(point.index, time_max).await?;
+        Ok(self.raft.state().view().asked_at(point.time))
+    }
+
+    /// Moves the clock of this node's state to `time` at least.
+    ///
+    /// # Errors
+    /// [`StateError::Overdue`] if no such entry is applied in time.
+    pub(crate) async fn reach_time(&self, time: StampMillis) -> Result<(), StateError> {
+        let (applied, now) = self.raft.last_applied_with_time();
+        if now.clock >= time {
+            return Ok(());
+        }
+        let stall = *lock(&self.clock_wait.stall);
+        if stall.is_none_or(|(last, end)| last != applied || end <= Instant::now()) {
+            if timeout(WAIT_MAX, self.write_until(time)).await.is_ok() {
+                return Ok(());
             }
-            let Some(until) = until else {
-                self.expiry_wait.search(raft).await;
-                continue;
-            };
-            let next = applied.map_or(point.index, LogIndex::next);
-            let _applied_or_late = raft.wait_applied(next, until.min(end) - now).await;
-            if raft.last_applied() == applied {
-                return Ok(view);
+            if self.raft.last_applied() == applied {
+                *lock(&self.clock_wait.stall) = Some((applied, Instant::now() + REFUSAL_TIME));
+            }
+        }
+        Err(StateError::Overdue)
+    }
+
+    async fn write_until(&self, time: StampMillis) {
+        let lag = || {
+            let clock = self.raft.last_applied_with_time().1.clock;
+            Duration::from_millis(time.get().saturating_sub(clock.get()))
+        };
+        let _turn = self.clock_wait.turn.lock().await;
+        while !lag().is_zero() {
+            if let WriteOutcome::Done { index, .. } = self.execute(&NO_CHANGE, WAIT_MAX).await {
+                let _applied_or_late = self.raft.wait_applied(index, WAIT_MAX).await;
+            }
+            if !lag().is_zero() {
+                sleep(lag().min(PAUSE_MAX)).await;
             }
         }
     }
-}
-
-fn first_deadlines(view: &StateView) -> Result<[Option<Deadline>; 2], StateError> {
-    let time = view.time()?;
-    let first = |now: Deadline| {
-        view.first_deadline(now.with_millis(now.millis().saturating_sub(SEARCHED_PAST_MS)))
-    };
-    Ok([
-        first(Deadline::Clock(time.clock))?,
-        first(Deadline::Date(time.unix_millis()))?,
-    ])
 }

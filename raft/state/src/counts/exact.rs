@@ -14,7 +14,7 @@ use kelp_storage::Direction;
 use super::journal::{JOURNAL_BYTES_MAX, Journal, Position};
 use super::spans::Spans;
 use super::{KeyScope, StateCounts, lock};
-use crate::model::{Deadline, StampMillis};
+use crate::model::Deadline;
 use crate::state::{Record, StateError, StateKey, StateView, expiry_start};
 
 /// All databases for a few kinds of user. The least recently counted scope gives way.
@@ -26,9 +26,6 @@ pub(super) const LOOKUP_COUNT_MIN: u64 = 10_000;
 
 /// The memory of a key in a set, besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
-
-/// The two time scales of the expiry index.
-const SCALES: [Deadline; 2] = [Deadline::Clock(StampMillis::new(0)), Deadline::Date(0)];
 
 /// A scope that a client has asked for.
 pub(super) struct Tracked {
@@ -51,7 +48,7 @@ struct Count {
     position: Position,
     /// With those that have expired and are not removed yet.
     stored: u64,
-    /// The view's expiry index has no row before these times on [`SCALES`].
+    /// The view's expiry index has no row before these times on the scales of [`Deadline::FIRST`].
     indexed_from: [u64; 2],
     /// The keys that were looked up for it since a client last asked.
     lookups: u64,
@@ -62,36 +59,52 @@ pub(super) struct KeyScan {
     scope: KeyScope,
     spans: Spans,
     count: Count,
-    read_count: u64,
-    expired_count: u64,
+    dead: Dead,
+}
+
+/// The records of a count whose deadlines have passed at the time of the request.
+#[derive(Clone, Copy, Default)]
+struct Dead {
+    count: u64,
+    /// Whether one has not expired by the clock of the view.
+    has_overdue: bool,
 }
 
 impl StateCounts {
     /// The number of live keys of `scope` in `view`, which may be any view of this state. It may read
     /// the disk.
     ///
-    /// Returns `None` if that needs a scan of more than about `read_count_max` keys. The scope is then
+    /// Returns `None` if that needs a scan, and `may_scan` denies one of its steps. The scope is then
     /// counted in the background, for later calls.
+    ///
+    /// # Errors
+    /// The state cannot be read, or a key is [overdue](StateView::asked_at).
     pub fn count(
         &self,
         view: &StateView,
         scope: &KeyScope,
-        read_count_max: u64,
+        may_scan: &dyn Fn() -> bool,
     ) -> Result<Option<u64>, StateError> {
         if let Some(last) = self.track(scope)
             && let Some(mut count) = self.correct(&last, scope, view)?
-            && let Some(expired_count) = count.expired_count(scope)?
+            && let Some(dead) = count.dead(scope)?
         {
-            let live = count.stored - expired_count;
+            let live = dead.rest_of(count.stored);
             count.lookups = 0;
             self.keep(scope, Some(count));
-            return Ok(Some(live));
+            return live.map(Some);
         }
-        let scan = self.scan(view, scope, read_count_max);
+        let scan = self.scan(view, scope, may_scan);
         let complete = scan.as_ref().ok().filter(|scan| scan.spans.is_empty());
         self.keep(scope, complete.map(|scan| scan.count.clone()));
-        let live = complete.map(|scan| scan.count.stored - scan.expired_count);
-        scan.map(|_| live)
+        let live = complete.map(|scan| scan.dead.rest_of(scan.count.stored));
+        scan.and_then(|_| live.transpose())
+    }
+
+    /// Whether a scan of `scope` runs, or is left to the background work.
+    pub fn is_scanning(&self, scope: &KeyScope) -> bool {
+        let is_scanned = |own: &Tracked| !matches!(own.state, State::Counted(_));
+        (lock(&self.tracked).iter()).any(|own| own.scope == *scope && is_scanned(own))
     }
 
     /// Moves all counts to the newest view, and drops those that are not worth it.
@@ -203,11 +216,11 @@ impl StateCounts {
         &self,
         view: &StateView,
         scope: &KeyScope,
-        read_count_max: u64,
+        may_scan: &dyn Fn() -> bool,
     ) -> Result<KeyScan, StateError> {
         self.start_journal()?;
         let mut scan = KeyScan::new(view, scope.clone())?;
-        while !scan.spans.is_empty() && scan.read_count < read_count_max {
+        while !scan.spans.is_empty() && may_scan() {
             scan.step()?;
         }
         Ok(scan)
@@ -256,13 +269,13 @@ impl StateCounts {
 }
 
 impl Count {
-    /// The records that have expired; `None` if the sweep is too far behind to list them.
+    /// The records past their deadlines; `None` if the sweep is too far behind to list them.
     ///
     /// Each record with a deadline has a row in the index, at that time or before it.
-    fn expired_count(&mut self, scope: &KeyScope) -> Result<Option<u64>, StateError> {
-        let (view, now) = (&self.view, self.view.time()?);
+    fn dead(&mut self, scope: &KeyScope) -> Result<Option<Dead>, StateError> {
+        let (view, now) = (&self.view, self.view.at_request(self.view.time()?));
         let (mut due, mut bytes) = (BTreeSet::new(), 0);
-        for (scale, from) in SCALES.into_iter().zip(&mut self.indexed_from) {
+        for (scale, from) in Deadline::FIRST.into_iter().zip(&mut self.indexed_from) {
             let end = now.on_scale_of(scale).millis().saturating_add(1);
             if *from < end {
                 // Later counts then pass none of the rows that the sweep has deleted so far.
@@ -287,13 +300,31 @@ impl Count {
                 }
             }
         }
-        let mut count = 0;
+        let mut dead = Dead::default();
         for key in due {
             if let Some(value) = view.engine().get(&key)? {
-                count += u64::from(Record::decode_at(&key, value)?.1.is_dead_at(now));
+                dead.add(view, &Record::decode_at(&key, value)?.1)?;
             }
         }
-        Ok(Some(count))
+        Ok(Some(dead))
+    }
+}
+
+impl Dead {
+    fn add(&mut self, view: &StateView, record: &Record) -> Result<(), StateError> {
+        match view.is_live(record) {
+            Err(StateError::Overdue) => self.has_overdue = true,
+            is_live => self.count += u64::from(!is_live?),
+        }
+        Ok(())
+    }
+
+    /// The live keys among `stored` records.
+    fn rest_of(self, stored: u64) -> Result<u64, StateError> {
+        if self.has_overdue {
+            return Err(StateError::Overdue);
+        }
+        Ok(stored - self.count)
     }
 }
 
@@ -309,22 +340,18 @@ impl KeyScan {
                 indexed_from: [0; 2],
                 lookups: 0,
             },
-            read_count: 0,
-            expired_count: 0,
+            dead: Dead::default(),
         })
     }
 
     fn step(&mut self) -> Result<(), StateError> {
-        let now = self.count.view.time()?;
-        self.spans
-            .step(self.count.view.engine(), &mut |key, value| {
-                self.read_count += 1;
-                if self.scope.contains(key) {
-                    self.count.stored += 1;
-                    self.expired_count +=
-                        u64::from(Record::decode_at(key, value)?.1.is_dead_at(now));
-                }
-                Ok(())
-            })
+        let Count { view, stored, .. } = &mut self.count;
+        self.spans.step(view.engine(), &mut |key, value| {
+            if self.scope.contains(key) {
+                *stored += 1;
+                self.dead.add(view, &Record::decode_at(key, value)?.1)?;
+            }
+            Ok(())
+        })
     }
 }

@@ -17,6 +17,9 @@ pub enum Deadline {
 }
 
 impl Deadline {
+    /// Before all deadlines, on each time scale.
+    pub const FIRST: [Self; 2] = [Self::Clock(StampMillis::new(0)), Self::Date(0)];
+
     /// The time in milliseconds on its own scale.
     pub const fn millis(self) -> u64 {
         match self {

@@ -51,7 +51,7 @@ impl StateView {
     pub(super) fn environment(&self, time: ReplicatedTime, seed: u64) -> Environment {
         Environment {
             seed,
-            asked_at: time.clock.max(self.asked_at).get(),
+            asked_at: self.at_request(time).clock.get(),
             unix_offset: time.unix_offset,
             is_replicated: false,
             ..Environment::new(u64::MAX, time.clock.get())
@@ -141,14 +141,8 @@ impl<'a> RedisView<'a> {
     /// Like `execute`, for a request that only reads. It can fail with [`StateError::Overdue`].
     pub fn execute_read(mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
         let outcome = self.execute(database, request)?;
-        if outcome.saw_overdue
-            && let Some(overdue) = self.state.overdue_time(self.state.time()?)
-        {
-            // An outcome does not say by how much the key was late.
-            self.environment.asked_at = overdue.clock.get();
-            if self.execute(database, request)?.saw_overdue {
-                return Err(StateError::Overdue);
-            }
+        if outcome.saw_overdue {
+            return Err(StateError::Overdue);
         }
         Ok(outcome)
     }

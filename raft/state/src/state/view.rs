@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_seams::mutant;
 use kelp_storage::{
-    Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, ReadView, StorageError,
+    Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, RangeIterator, ReadView,
+    StorageError,
 };
 
 use super::StateError;
@@ -27,9 +28,9 @@ use crate::model::{
     Revision, StampMillis,
 };
 
-/// The longest time after its deadline for which a linearizable read returns a key. It is half of
-/// the promised accuracy of a TTL, and several periods of the sweep.
-const OVERDUE_MS_MAX: u64 = 500;
+/// The check for overdue keys gives up after this many deleted rows of the expiry index, which take
+/// some microseconds.
+const DELETED_DEADLINES_MAX: usize = 256;
 
 /// A lookup of a key up to this length does not allocate.
 const SHORT_KEY_BYTES: usize = 64;
@@ -94,8 +95,8 @@ pub struct StateView {
     pub(super) shared_record: OnceLock<Box<kelp_redis::Row>>,
     /// The replicated time of the read request, if known.
     pub(super) asked_at: StampMillis,
-    /// A key that is live, but whose deadline is reached at this time, is an error.
-    overdue_at: StampMillis,
+    /// The result of [`StateView::may_be_overdue`].
+    may_be_overdue: OnceLock<bool>,
     /// The last revision before this view, if it ends within an entry.
     ends_at: Option<Revision>,
 }
@@ -110,7 +111,7 @@ impl StateView {
             features: OnceLock::new(),
             shared_record: OnceLock::new(),
             asked_at: StampMillis::default(),
-            overdue_at: StampMillis::default(),
+            may_be_overdue: OnceLock::new(),
             ends_at: None,
         }
     }
@@ -123,34 +124,72 @@ impl StateView {
         }
     }
 
-    /// Sets the replicated time of the read request.
+    /// Sets the replicated time of the read request. A read then fails with [`StateError::Overdue`]
+    /// if it meets a key whose deadline is reached at that time, but not by the clock of this view.
     #[must_use]
     #[inline]
     pub fn asked_at(self, time: StampMillis) -> Self {
         Self {
             asked_at: time,
+            may_be_overdue: OnceLock::new(),
             ..self
         }
     }
 
-    /// Releases the view, and returns the time that a later one for [the request](Self::asked_at) needs.
+    /// The time of [the request](Self::asked_at), which a later view for it needs.
     #[doc(hidden)]
-    pub fn into_request_time(self) -> StampMillis {
+    pub fn request_time(&self) -> StampMillis {
         self.asked_at
     }
 
-    /// Makes a read fail with [`StateError::Overdue`] if it meets a key that has not expired yet,
-    /// although its deadline was long before [the request](Self::asked_at).
-    #[inline]
-    pub fn refuse_overdue(&mut self) {
-        self.overdue_at = StampMillis::new(self.asked_at.get().saturating_sub(OVERDUE_MS_MAX));
+    /// False if no read of this view can fail with [`StateError::Overdue`]. It reads only a few rows
+    /// from memory, and answers true if they do not decide.
+    pub fn may_be_overdue(&self) -> bool {
+        let search = || {
+            let (time, _) = self.cached_basis()?;
+            self.search_due_row(time, ReadView::range_cached).ok()
+        };
+        let known = self.may_be_overdue.get().copied();
+        known.or_else(search).unwrap_or(true)
     }
 
-    /// The time up to which deadlines are refused, if a state whose time is `applied` is behind it.
+    /// Like [`StateView::may_be_overdue`], but it may read the disk. Both remember the answer.
+    pub fn may_be_overdue_on_disk(&self) -> Result<bool, StateError> {
+        match self.may_be_overdue.get() {
+            Some(known) => Ok(*known),
+            None => Ok(self.search_due_row(self.time()?, ReadView::range)?),
+        }
+    }
+
+    /// Each deadline has a row in the expiry index, at its time or before it.
+    fn search_due_row(
+        &self,
+        time: ReplicatedTime,
+        range: impl Fn(&ReadView, (Bound<Bytes>, Bound<Bytes>), Direction) -> RangeIterator,
+    ) -> Result<bool, StorageError> {
+        let asked = self.at_request(time);
+        let mut may_be_due = false;
+        for first in Deadline::FIRST.into_iter().filter(|_| asked != time) {
+            let end = first.with_millis(asked.on_scale_of(first).millis().saturating_add(1));
+            let bounds = (
+                Bound::Included(expiry_start(first)),
+                Bound::Excluded(expiry_start(end)),
+            );
+            let rows = range(&self.view, bounds, Direction::Forward);
+            match rows.pausing_after_deleted(DELETED_DEADLINES_MAX).next() {
+                None => {}
+                Some(Ok(_) | Err(StorageError::ManyDeleted { .. })) => may_be_due = true,
+                Some(Err(error)) => return Err(error),
+            }
+        }
+        Ok(*self.may_be_overdue.get_or_init(|| may_be_due))
+    }
+
+    /// Advances `time`, which is that of this view, to the request.
     #[inline]
-    pub fn overdue_time(&self, applied: ReplicatedTime) -> Option<ReplicatedTime> {
-        let clock = self.overdue_at;
-        (clock > applied.clock).then_some(ReplicatedTime { clock, ..applied })
+    pub(crate) fn at_request(&self, time: ReplicatedTime) -> ReplicatedTime {
+        let clock = time.clock.max(self.asked_at);
+        ReplicatedTime { clock, ..time }
     }
 
     /// The record's remaining TTL; `None` without a deadline, zero if it has expired.
@@ -160,9 +199,7 @@ impl StateView {
         let Some(deadline) = record.expire_at else {
             return Ok(None);
         };
-        let mut now = self.time()?;
-        now.clock = now.clock.max(self.asked_at);
-        Ok(Some(now.until(deadline)))
+        Ok(Some(self.at_request(self.time()?).until(deadline)))
     }
 
     /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
@@ -443,15 +480,17 @@ impl StateView {
     }
 
     /// Whether `record` still exists by the replicated clock.
-    pub(super) fn is_live(&self, record: &Record) -> Result<bool, StateError> {
+    pub(crate) fn is_live(&self, record: &Record) -> Result<bool, StateError> {
         if record.expire_at.is_none() {
             return Ok(true);
         }
         let time = self.time()?;
-        match self.overdue_time(time) {
-            _ if record.is_dead_at(time) => Ok(false),
-            Some(overdue) if record.is_dead_at(overdue) => Err(StateError::Overdue),
-            _ => Ok(true),
+        if !record.is_dead_at(self.at_request(time)) {
+            Ok(true)
+        } else if record.is_dead_at(time) {
+            Ok(false)
+        } else {
+            Err(StateError::Overdue)
         }
     }
 }

@@ -29,6 +29,7 @@ use crate::ports::connections::scan::{
 pub(super) const FRAME_BYTES_TARGET: usize = 256 << 10;
 
 /// A read request.
+#[derive(Clone)]
 pub(super) enum Read {
     /// One key.
     Get {

@@ -37,7 +37,7 @@ use crate::observe::RequestKind;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
-use crate::ports::connections::disk_read::Shortage;
+use crate::ports::connections::disk_read::{ReadClass, Shortage};
 use crate::ports::connections::lane::{Lane, LaneRefusal, RequestOutcome};
 use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
@@ -425,9 +425,12 @@ impl Session {
         let out = &mut self.replies.memory_use.output.bytes;
         match read.serve_cached(&view, mark, bytes_max, out) {
             Ok(Some(status)) => self.replies.finished(mark, status),
-            Ok(None) => self.lane.read_from_disk(mark, move |reply, limit| {
-                read.serve(&view, mark, limit, reply)
-            }),
+            Ok(None) => self.lane.read_from_disk(
+                ReadClass::Unknown,
+                (mark, read.clone(), view),
+                move |view, reply, limit| read.serve(view, mark, limit, reply),
+            ),
+            Err(StateError::Overdue) => self.lane.repeat_later(mark, read, &view),
             Err(error) => self.replies.refuse_read(mark, &error),
         }
     }

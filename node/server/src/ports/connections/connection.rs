@@ -274,7 +274,7 @@ impl<D: ProtocolSession> Connection<D> {
         self.check_memory();
         self.session.advance();
         while self.session.wants_round()
-            && let Some(view) = self.port.replica.view_alone()
+            && let Some(view) = self.port.replica.raft.view_alone()
         {
             self.session.begin_round();
             self.session.end_round(Ok(view));

@@ -17,6 +17,8 @@
 //! up to date. A piggybacked read does not delay later writes: if they touch the same keys, the
 //! proposer ends the sub-batch after the read. A [`group`] takes several requests there at once.
 //!
+//! A read that may be [repeated](repeats) for an overdue key holds requests as one in a round does.
+//!
 //! The lane is protocol-independent: `M` identifies a request, `R` describes a read. Each outcome
 //! is returned once by [`Lane::next_outcome`]; [`Lane::next_ready`] returns the reads to serve.
 
@@ -25,7 +27,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use kelp_raft::access::Credential;
-use kelp_raft::{ReadError, StateView};
+use kelp_raft::{ReadError, StateError, StateView};
 use kelp_seams::{Monotonic, mutant};
 use slab::Slab;
 
@@ -53,6 +55,7 @@ mod group;
 mod holding;
 mod pending_request;
 mod piggybacked;
+mod repeats;
 mod request_outcome;
 mod requests;
 mod rounds;
@@ -87,7 +90,7 @@ impl<M: Copy, R> Lane<M, R> {
             writes: Slab::new(),
             piggybacked: PiggybackedReads::new(),
             rounds: Rounds::new(),
-            serving: Serving::new(Arc::clone(&port.disk_reads)),
+            serving: Serving::new(port),
             group: Group::new(),
             held: VecDeque::new(),
             holding: Holding::default(),
@@ -109,6 +112,12 @@ impl<M: Copy, R> Lane<M, R> {
     /// Names the writes that have no deadline once they are sent.
     pub(crate) fn with_pops(self, is_pop: fn(&M) -> bool) -> Self {
         Self { is_pop, ..self }
+    }
+
+    /// Names the keys of a read, for a session that gives each read the footprint of all keys.
+    pub(crate) fn with_read_keys(mut self, keys_of: fn(&M, &R) -> Footprint) -> Self {
+        self.serving.keys_of = Some(keys_of);
+        self
     }
 
     pub(crate) fn replica(&self) -> &Replica {
@@ -156,9 +165,9 @@ impl<M: Copy, R> Lane<M, R> {
             encode(buffer);
             credential.attach(buffer, start);
         };
-        // A write passes no held request. It also waits for the round of an earlier read of its
-        // keys, whose view could otherwise contain it.
-        let is_next = self.submit_earlier() && !self.rounds.overlap(footprint);
+        // A write passes no held request. It also waits for the view of an earlier read of its
+        // keys, which could otherwise contain it.
+        let is_next = self.submit_earlier() && !self.awaits_view(footprint);
         let needs_check = is_next && self.replica.proposer.holds.is_active();
         let encode = if is_next && !needs_check {
             match self.submit(mark, footprint, deadline, encode) {
@@ -218,10 +227,22 @@ impl<M: Copy, R> Lane<M, R> {
         self.held.extend(held.map(Held::Read));
     }
 
-    /// Queues a read that already has its view, bypassing the ordering rules.
-    pub(crate) fn serve(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
+    /// Queues a read of a pinned view, bypassing the ordering rules.
+    pub(crate) fn serve_pinned(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
         let job = ReadJob::new(mark, Footprint::Everything, deadline, read);
-        self.serving.push(job, view);
+        self.serving.push_fixed(job, view);
+    }
+
+    /// Queues a read of a stale view. It waits for no earlier write.
+    pub(crate) fn serve_stale(
+        &mut self,
+        mark: M,
+        footprint: Footprint,
+        deadline: Monotonic,
+        (read, view): (R, StateView),
+    ) {
+        let job = ReadJob::new(mark, footprint, deadline, read);
+        self.serving.push_repeatable(std::iter::once(job), view);
     }
 
     /// True when a ReadIndex round should start; [`Lane::begin_round`] takes its readers.
@@ -237,7 +258,7 @@ impl<M: Copy, R> Lane<M, R> {
     /// Takes the result of the round; after a failure its readers wait for another.
     pub(crate) fn end_round(&mut self, result: Result<StateView, ReadError>) {
         let refusal = match result {
-            Ok(view) => return self.serving.push_all(self.rounds.end(), view),
+            Ok(view) => return self.serving.push_repeatable(self.rounds.end(), view),
             Err(ReadError::Stopped) => LaneRefusal::Stopping,
             Err(_) if self.is_leaderless() => LaneRefusal::Leaderless,
             Err(_) => return self.rounds.retry(),
@@ -264,24 +285,25 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Runs the read that [`Lane::next_ready`] has just returned on a blocking thread. The reply
-    /// arrives as an outcome.
+    /// arrives as an outcome, unless `serve` meets an overdue key and the read becomes ready again.
     pub(crate) fn read_from_disk(
         &mut self,
-        mark: M,
-        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
-    ) {
-        self.read_from_disk_as(ReadClass::Unknown, mark, serve);
-    }
-
-    /// Like [`Lane::read_from_disk`], for a read of a known class.
-    pub(crate) fn read_from_disk_as(
-        &mut self,
         class: ReadClass,
-        mark: M,
-        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
+        ready: (M, R, Arc<StateView>),
+        serve: impl Fn(&StateView, &mut BytesMut, ReadLimit) -> Tried + Send + 'static,
     ) {
         self.serving
-            .read_from_disk(&self.mailbox, class, mark, serve);
+            .read_from_disk(&self.mailbox, class, ready, serve);
+    }
+
+    /// Takes back the read that [`Lane::next_ready`] has just returned, which has met an overdue
+    /// key. It becomes ready again with a newer view, or its outcome is that error.
+    #[cold]
+    pub(crate) fn repeat_later(&mut self, mark: M, read: R, view: &StateView) {
+        if !self.serving.repeat_later(&self.mailbox, (mark, read, view)) {
+            let outcome = RequestOutcome::Served(Err(StateError::Overdue));
+            self.outcomes.push_back((mark, outcome));
+        }
     }
 
     /// Registers a request that another task will finish.
@@ -305,7 +327,7 @@ impl<M: Copy, R> Lane<M, R> {
                 }
                 Completion::View { token, view } => {
                     if let Some(job) = self.piggybacked.remove(slot(token)) {
-                        self.serving.push(job, view);
+                        self.serving.push_fixed(job, view);
                     }
                 }
                 Completion::PiggybackLost { token } => {
@@ -315,7 +337,7 @@ impl<M: Copy, R> Lane<M, R> {
                     }
                 }
                 Completion::Served { token, result } => {
-                    if let Some(mark) = self.serving.finish(slot(token)) {
+                    if let Some(mark) = self.serving.finish(&self.mailbox, slot(token), &result) {
                         self.outcomes
                             .push_back((mark, RequestOutcome::Served(result)));
                     }
@@ -335,7 +357,7 @@ impl<M: Copy, R> Lane<M, R> {
             let held = match held {
                 Held::Write(write) => {
                     let encode = |buffer: &mut BytesMut| buffer.extend_from_slice(&write.command);
-                    if !self.rounds.overlap(write.footprint)
+                    if !self.awaits_view(write.footprint)
                         && let Some(payment) =
                             self.holding
                                 .admit(&self.replica, &self.mailbox, &write.command, None)
@@ -388,6 +410,12 @@ impl<M: Copy, R> Lane<M, R> {
         self.mailbox.shrink();
     }
 
+    /// Whether a read of these keys has no view yet, or may get another one.
+    #[inline]
+    fn awaits_view(&mut self, footprint: Footprint) -> bool {
+        self.rounds.overlap(footprint) || self.serving.overlap(footprint)
+    }
+
     fn is_written(&self, footprint: Footprint) -> bool {
         let mut writes = self.writes.iter();
         writes.any(|(_, write)| write.footprint.overlaps(footprint))
@@ -430,7 +458,7 @@ impl<M: Copy, R> Lane<M, R> {
         let footprint = job.footprint;
         // Behind a read of its keys that waits for a round, it must not piggyback: that round could
         // end with a newer view than the one of this later read.
-        let job = if job.needs_round || self.rounds.overlap(footprint) {
+        let job = if job.needs_round || self.awaits_view(footprint) {
             job
         } else {
             let token = self.piggybacked.insert(job);

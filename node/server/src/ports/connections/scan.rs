@@ -39,6 +39,7 @@ pub(crate) const TOO_MANY_SNAPSHOTS: &str =
     "this node has reached its limit of open snapshot scans; try again later";
 
 /// One page of a scan.
+#[derive(Clone)]
 pub(crate) struct ScanJob {
     pub(crate) range: ScanRange,
     pub(crate) entry_count_max: usize,
@@ -52,6 +53,7 @@ pub(crate) struct ScanJob {
 }
 
 /// The state of a snapshot scan.
+#[derive(Clone)]
 pub(crate) struct Snapshot {
     node: NodeId,
     scan_snapshots: Arc<ScanSnapshots>,
@@ -155,10 +157,6 @@ impl ScanJob {
         let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
         let mut steps = self.steps(view);
         while let Some(found) = steps.next() {
-            if let Err(StateError::Overdue) = found {
-                // The clock of a snapshot never moves, so the client must begin again.
-                self.release();
-            }
             let found = match found? {
                 ScanStep::Record(key, record)
                     if self
@@ -241,6 +239,15 @@ impl ScanJob {
         reader: PageReader,
         last_key: &[u8],
     ) -> Result<PageEnd, StateError> {
+        // The clock of a snapshot never moves, so later pages could not wait for it.
+        let is_first = self.snapshot.as_ref().is_some_and(|own| own.held.is_none());
+        let may_be_overdue = || match reader.runner {
+            ScanRunner::Connection => Ok(view.may_be_overdue()),
+            ScanRunner::Thread => view.may_be_overdue_on_disk(),
+        };
+        if is_first && may_be_overdue()? {
+            return Err(StateError::Overdue);
+        }
         let Ok(snapshot_id) = self.hold(view, reader.started) else {
             return Ok(PageEnd::TooManySnapshots);
         };

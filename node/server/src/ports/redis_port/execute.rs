@@ -36,6 +36,7 @@ use crate::ports::connections::connection::start_round;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::check_read;
+use crate::replica::Replica;
 
 /// A view, and the rights that a user has on it.
 pub(super) struct UserView {
@@ -125,7 +126,7 @@ impl RedisContext {
     /// A view with all writes that were acknowledged before this call.
     pub(super) async fn view(&self) -> Result<StateView> {
         let replica = self.replica();
-        if let Some(view) = replica.view_alone() {
+        if let Some(view) = replica.raft.view_alone() {
             return Ok(view);
         }
         let rounds = async {
@@ -251,14 +252,14 @@ impl RedisContext {
         if let Ok(permit) = self.long_trials.try_acquire() {
             return Ok((view, permit));
         }
-        let asked_at = view.into_request_time();
+        let asked_at = view.request_time();
+        drop(view);
         let time_max = self.outage.time_max(REPLY_TIME_MAX);
         let Ok(Ok(permit)) = tokio::time::timeout(time_max, self.long_trials.acquire()).await
         else {
             return Err(busy_with_scripts());
         };
-        let mut view = self.replica().raft.state().view().asked_at(asked_at);
-        view.refuse_overdue();
+        let view = self.replica().raft.state().view().asked_at(asked_at);
         Ok((view, permit))
     }
 
@@ -286,13 +287,28 @@ impl RedisContext {
             self.propose_for(call, purpose).await
         }
     }
+}
 
-    /// Moves the replicated clock to now with a command that changes nothing.
-    pub(super) async fn advance_clock(&self) {
-        self.replica()
-            .execute(&Operation::RaiseFeatures { version: 1 }, REPLY_TIME_MAX)
-            .await;
+/// Runs `read` on a view from `checked_view`. After an overdue key, it runs on a second one, whose
+/// clock has reached the time of the first.
+pub(super) async fn read_unexpired<T, V, R>(
+    replica: &Replica,
+    checked_view: impl Fn() -> V,
+    read: impl Fn(UserView) -> R,
+) -> Result<T>
+where
+    V: Future<Output = Result<UserView>>,
+    R: Future<Output = Result<T>>,
+{
+    let first = checked_view().await?;
+    let asked_at = first.view.request_time();
+    match read(first).await {
+        Err(failure) if failure.is_overdue() && replica.reach_time(asked_at).await.is_ok() => {}
+        result => return result,
     }
+    let UserView { view, rights } = checked_view().await?;
+    let view = view.asked_at(asked_at);
+    read(UserView { view, rights }).await
 }
 
 /// Hashes of the scripts and functions that were seen to write. They skip the trial on a view.

@@ -2,38 +2,41 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
-use kelp_raft::{KeyScope, Raft, StateCounts, StateError, StateView};
-use kelp_redis::acl::{KeyAccess, Rights};
-use kelp_redis::cluster::SLOT_COUNT;
+use kelp_raft::{KeyScope, StateCounts, StateError, StateView};
+use kelp_redis::acl::Rights;
+use kelp_redis::{Error, Reply};
+use kelp_seams::Clock;
 
-/// The most keys that a client waits for, so that its reply is in time. A larger database is counted
-/// in the background.
-const READ_COUNT_MAX: u64 = 4_000_000;
+use crate::ports::connections::PortContext;
+
+/// The longest time for which a count reads keys while its client waits. Common clients time out
+/// after 3 to 5 s.
+pub(super) const COUNT_TIME_MAX: Duration = Duration::from_millis(2_400);
+
+/// Above this many keys, a client starts no scan beside one that runs.
+const SHARED_SCAN_KEYS_MIN: u64 = 4_000_000;
+
+const STILL_COUNTING: &str = "ERR this node is still counting the keys; ask again soon, or see the estimate in INFO keyspace";
 
 /// A count that is yet to be made, on a thread that may block.
 pub(super) struct KeyCount {
     counts: Arc<StateCounts>,
-    view: StateView,
+    clock: Arc<dyn Clock>,
     rights: Arc<Rights>,
     database: u8,
     slots: Option<Range<usize>>,
-    /// The slots whose keys the estimate covers.
-    stored_slot_count: usize,
 }
 
 impl KeyCount {
-    pub(super) fn new(raft: &Raft, view: StateView, rights: Arc<Rights>, database: u8) -> Self {
+    pub(super) fn new(port: &PortContext, rights: Arc<Rights>, database: u8) -> Self {
         Self {
-            counts: Arc::clone(raft.counts()),
-            view,
+            counts: Arc::clone(port.replica.raft.counts()),
+            clock: Arc::clone(&port.clock),
             rights,
             database,
             slots: None,
-            stored_slot_count: raft
-                .slot_guard()
-                .served()
-                .map_or(SLOT_COUNT, |own| own.slots().len().max(1)),
         }
     }
 
@@ -42,28 +45,20 @@ impl KeyCount {
         self
     }
 
-    /// The keys that the user may read. It is an estimate until a large database has been counted.
-    /// A part of the keys has no estimate, and is counted to its end.
-    pub(super) fn run(&self) -> Result<usize, StateError> {
+    /// The number of keys that the user may read, or an error while the background work counts them.
+    pub(super) fn reply(&self, view: &StateView) -> Result<Reply, StateError> {
         let mut scope = KeyScope::readable(self.database, &self.rights);
         if let Some(slots) = self.slots.clone() {
             scope = scope.within_slots(slots);
         }
-        let has_all = self.rights.allow_all_keys(KeyAccess::Read);
-        let estimate = self.counts.estimate_keys(self.database);
-        let read_count_max = match estimate {
-            _ if !has_all => u64::MAX,
-            ..=READ_COUNT_MAX => READ_COUNT_MAX,
-            _ => 0,
+        let is_large = self.counts.estimate_keys(self.database) > SHARED_SCAN_KEYS_MIN;
+        let count = if is_large && self.counts.is_scanning(&scope) {
+            None
+        } else {
+            let end = self.clock.monotonic() + COUNT_TIME_MAX;
+            let may_scan = || self.clock.monotonic() < end;
+            self.counts.count(view, &scope, &may_scan)?
         };
-        if let Some(count) = self.counts.count(&self.view, &scope, read_count_max)? {
-            return Ok(usize::try_from(count).unwrap_or(usize::MAX));
-        }
-        let all = usize::try_from(estimate.max(READ_COUNT_MAX)).unwrap_or(usize::MAX);
-        let slot_count = self
-            .slots
-            .as_ref()
-            .map_or(self.stored_slot_count, Range::len);
-        Ok(all.saturating_mul(slot_count) / self.stored_slot_count)
+        Ok(count.map_or_else(|| Error::of(STILL_COUNTING).into(), Reply::count))
     }
 }

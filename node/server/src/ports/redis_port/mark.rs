@@ -32,8 +32,6 @@ pub(super) struct Mark {
 pub(super) enum Wait {
     Write(Answer),
     Read,
-    /// A read that is repeated after the replicated clock was advanced.
-    SecondRead,
     /// A Redis request in the log.
     Request,
     /// A Redis request that waits for its outcome once it was sent.

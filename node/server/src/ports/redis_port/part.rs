@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_raft::shard::{Coverage, SLOT_END, Served};
 use kelp_raft::{Operation, ReplyStatus, Revision, ScanRange, StateView};
-use kelp_redis::acl::{MissingRight, Rights};
+use kelp_redis::acl::MissingRight;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::{Glob, Reply, Request};
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::Registry;
 use super::answer::apply_failure;
-use super::execute::Call;
+use super::execute::{Call, UserView, read_unexpired};
 use super::key_count::KeyCount;
 use super::read::{Access, KeyFilter, keys};
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
@@ -80,23 +80,32 @@ impl Part<'_> {
         let command = (!words.is_empty())
             .then(|| Command::resolve(words))
             .transpose()?;
+        let (replica, view) = (&self.port.replica, move || self.checked_view(command));
         if let Some(page) = &self.query.page {
-            return self.page(command, page).await;
+            return read_unexpired(replica, view, |view| self.page(view, command, page)).await;
         }
         let command = command.ok_or_else(Failure::malformed_message)?;
         let reply = match command.route {
-            Route::Direct(DirectCommand::Scan) => return self.scan(command).await,
-            Route::Direct(listing) => self.list(command, listing).await?,
+            Route::Direct(DirectCommand::Scan) => {
+                return read_unexpired(replica, view, |view| self.scan(view)).await;
+            }
+            Route::Direct(listing) => {
+                read_unexpired(replica, view, |view| self.list(view, listing)).await?
+            }
             // Apply checks the keys and the rights.
             _ if command.is(Property::DeletesKeys) => self.write().await?,
             _ if command.may_write() => self.write_to_all_slots(command).await?,
-            _ => self.read(command).await?,
+            _ => read_unexpired(replica, view, |view| self.read(view, command)).await?,
         };
         Failure::of_reply(&reply).map_or(Ok(reply), Err)
     }
 
-    async fn page(&self, command: Option<&Command>, query: &PageQuery) -> Result<Bytes> {
-        let (view, rights) = self.checked_view(command).await?;
+    async fn page(
+        &self,
+        UserView { view, rights }: UserView,
+        command: Option<&Command>,
+        query: &PageQuery,
+    ) -> Result<Bytes> {
         let range = ScanRange {
             database: self.query.database,
             start: Bound::Included(query.start.clone()),
@@ -153,8 +162,7 @@ impl Part<'_> {
         self.on_disk(ReadClass::Unknown, read).await
     }
 
-    async fn scan(&self, command: &Command) -> Result<Bytes> {
-        let (view, rights) = self.checked_view(Some(command)).await?;
+    async fn scan(&self, UserView { view, rights }: UserView) -> Result<Bytes> {
         let filter = KeyFilter {
             after: Some(self.query.words[1].clone()).filter(|key| !key.is_empty()),
             slots: Some(self.slots()),
@@ -186,13 +194,17 @@ impl Part<'_> {
     }
 
     /// DBSIZE and KEYS.
-    async fn list(&self, command: &Command, listing: DirectCommand) -> Result<Bytes> {
-        let ((view, rights), slots) = (self.checked_view(Some(command)).await?, self.slots());
+    async fn list(
+        &self,
+        UserView { view, rights }: UserView,
+        listing: DirectCommand,
+    ) -> Result<Bytes> {
+        let slots = self.slots();
         if listing != DirectCommand::Keys {
-            let count = KeyCount::new(&self.port.replica.raft, view, rights, 0).within_slots(slots);
+            let count = KeyCount::new(self.port, rights, 0).within_slots(slots);
             return self
                 .on_disk(ReadClass::Unknown, move |out, _| {
-                    Ok(put(Some(Reply::count(count.run()?)), out))
+                    Ok(put(Some(count.reply(&view)?), out))
                 })
                 .await;
         }
@@ -206,8 +218,7 @@ impl Part<'_> {
         self.on_disk(ReadClass::Walk, read).await
     }
 
-    async fn read(&self, command: &Command) -> Result<Bytes> {
-        let (view, rights) = self.checked_view(Some(command)).await?;
+    async fn read(&self, UserView { view, rights }: UserView, command: &Command) -> Result<Bytes> {
         let (raft, call) = (&self.port.replica.raft, self.call());
         let evicts = raft
             .redis_settings()
@@ -228,7 +239,7 @@ impl Part<'_> {
                 .with_rights(&rights)
                 .with_slot_guard(&guard);
             Ok(match limit.execute(view, call.database, &call.request)? {
-                Some(outcome) if outcome.saw_overdue || outcome.needs_log => Some(Status::NotFound),
+                Some(outcome) if outcome.needs_log => Some(Status::NotFound),
                 outcome => put(outcome.map(|outcome| outcome.reply), out),
             })
         };
@@ -237,7 +248,7 @@ impl Part<'_> {
             // RANDOMKEY hides the keys of slots that were suspended meanwhile.
             return self.check_slots(Some(command)).map(|()| reply);
         }
-        // Only an entry moves the clock by which keys expire.
+        // It has asked for the log.
         self.write()
             .await
             .map_err(|error| Failure::with_status(Status::Unavailable, error.status_text()))
@@ -324,7 +335,7 @@ impl Part<'_> {
     }
 
     /// A view on which the shard serves the query, and the rights that allow its command.
-    async fn checked_view(&self, command: Option<&Command>) -> Result<(StateView, Arc<Rights>)> {
+    async fn checked_view(&self, command: Option<&Command>) -> Result<UserView> {
         let (view, table) = (self.view().await?, self.port.access.table());
         let user = self.port.access.user_of(&table, &self.origin.credential);
         let rights = &user
@@ -334,8 +345,9 @@ impl Part<'_> {
             let checked = rights.check_in(self.query.database, command, &self.query.words);
             checked.map_err(|missing| missing.error(rights.user()))?;
         }
+        let rights = Arc::clone(rights);
         self.check_slots(command)
-            .map(|()| (view, Arc::clone(rights)))
+            .map(|()| UserView { view, rights })
     }
 
     fn check_slots(&self, command: Option<&Command>) -> Result<()> {
@@ -351,7 +363,7 @@ impl Part<'_> {
 
     async fn view(&self) -> Result<StateView> {
         let replica = &self.port.replica;
-        if let Some(view) = replica.view_alone() {
+        if let Some(view) = replica.raft.view_alone() {
             return Ok(view);
         }
         let view = timeout(REPLY_TIME_MAX, start_round(replica)).await;

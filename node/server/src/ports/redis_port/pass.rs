@@ -99,7 +99,7 @@ impl Pass {
         // The latency of the command counts from here.
         self.now(context);
         let raft = &context.replica().raft;
-        (self.view, self.served_bytes) = (context.replica().view_alone(), usize::MAX);
+        (self.view, self.served_bytes) = (raft.view_alone(), usize::MAX);
         self.has_facts &= self.facts.slots.map(|own| own.served) == raft.slot_guard().served();
         self.view.is_some() && self.has_facts
     }

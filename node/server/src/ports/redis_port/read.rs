@@ -43,6 +43,7 @@ const SKIPPED_INLINE_MAX: usize = 1 << 11;
 const SKIPPED_STEP: usize = 64;
 
 /// A read. The number is its database.
+#[derive(Clone)]
 pub(super) enum Read {
     /// Becomes a `Request` unless [`cached_value`] answers it.
     Get(u8, Bytes),
@@ -53,6 +54,7 @@ pub(super) enum Read {
 }
 
 /// One page of a scan.
+#[derive(Clone)]
 pub(super) struct ScanJob {
     pub(super) registry: Arc<Registry>,
     pub(super) cursor_form: Form,
@@ -63,6 +65,7 @@ pub(super) struct ScanJob {
 pub(super) type KeyPage = (Option<Bytes>, Vec<Bytes>);
 
 /// Which keys a page has.
+#[derive(Clone)]
 pub(super) struct KeyFilter {
     /// The last key of the page before.
     pub(super) after: Option<Bytes>,
@@ -83,19 +86,11 @@ pub(super) enum Access {
     Disk,
 }
 
-/// A string or its absence, if that is in memory and not about to expire.
+/// A string or its absence, if that is in memory and not overdue.
 pub(super) fn cached_value(view: &StateView, database: u8, key: &[u8]) -> Option<Reply> {
     let Ok(CachedRecord::Hit(record)) = view.get_cached(database, key) else {
         return None;
     };
-    if let Some(record) = &record
-        && view
-            .time_left(record)
-            .ok()?
-            .is_some_and(|left| left.is_zero())
-    {
-        return None;
-    }
     Some(Reply::optional(record.map(|record| record.value)))
 }
 

@@ -125,7 +125,7 @@ impl Runners {
                 (RequestOutcome::Written(outcome), Wait::Pop) => {
                     self.log.pops.popped(parts, mark, outcome);
                 }
-                (RequestOutcome::Written(_), Wait::Read | Wait::SecondRead) => {
+                (RequestOutcome::Written(_), Wait::Read) => {
                     unreachable!("a write waits for its outcome")
                 }
                 (RequestOutcome::Served(result), _) => view::served(parts, mark, result),

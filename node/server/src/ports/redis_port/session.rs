@@ -289,6 +289,10 @@ impl ProtocolSession for Session {
             self.messages.are_waiting = true;
             self.runners.finish_tasks(&mut self.parts);
         }
+        if self.parts.lane.peek_ready().is_some() {
+            // A repeated read has just got the newest state.
+            self.parts.connection.follow_table(&mut self.parts.replies);
+        }
         self.runners.take_outcomes(&mut self.parts);
         self.messages.send(&mut self.parts);
     }
@@ -329,7 +333,7 @@ impl ProtocolSession for Session {
             parts.lane.wait_for_client(now);
         }
         self.runners.log.pops.check(parts, now);
-        if parts.lane.is_held() {
+        if parts.lane.is_held() || parts.lane.is_behind_reads() {
             // Its wait has a limit of its own, and must not shorten the time for its commit.
             parts.replies.clock.restart(now);
         }

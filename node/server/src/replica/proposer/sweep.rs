@@ -2,48 +2,44 @@
 //!
 //! The replicated clock advances only with log entries. So the leader checks every [`PERIOD`] for a
 //! passed deadline and only then proposes a sweep, which carries the time and removes expired keys.
-//! TTLs and absolute deadlines are swept separately, since wall clocks may change. docs/adr/0010
-//! explains why reads do not expire keys.
+//! TTLs and absolute deadlines are swept separately, since wall clocks may change. Reads do not
+//! wait for it (docs/adr/0090).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Buf;
 use kelp_raft::{
-    CommandReply, Deadline, LogIndex, Operation, ReplyStatus, SWEEP_KEYS_MAX, StampMillis,
-    StateError,
+    CommandReply, Deadline, LogIndex, Operation, ReplyStatus, SWEEP_KEYS_MAX, StateError,
 };
 use kelp_seams::{Executor, blocking};
 
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;
 
-/// Maximum time that a key outlives its deadline, plus the latency of one write.
+/// Maximum time from a deadline to the removal of its key, plus the latency of one write.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// Commit timeout of one sweep.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// Before all deadlines, on both time scales.
-const FIRST: [Deadline; 2] = [Deadline::Clock(StampMillis::new(0)), Deadline::Date(0)];
-
 /// Runs until the node stops.
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
     let mut found = [None; 2];
     // No deadline is left before these: later writes have later deadlines.
-    let mut from = FIRST;
+    let mut from = Deadline::FIRST;
     let mut unix_offset = 0;
     loop {
         replica.raft.ticks().next(PERIOD).await;
         if !replica.leads() {
-            from = FIRST;
+            from = Deadline::FIRST;
             continue;
         }
         // After wall clocks go back, earlier absolute deadlines can appear again.
         let now = replica.raft.now();
         if now.unix_offset != unix_offset {
             unix_offset = now.unix_offset;
-            from = FIRST;
+            from = Deadline::FIRST;
         }
         for (from, found) in from.iter_mut().zip(&mut found) {
             while is_due(&replica, &*executor, *from, found).await {

@@ -1,4 +1,6 @@
-//! Exact counts. A count with a limit of 0 keys proves that it needed no scan.
+//! Exact counts. A count that may not scan proves that it needed no scan.
+
+use std::cell::Cell;
 
 use bytes::Bytes;
 use kelp_redis::cluster::slot_of;
@@ -15,12 +17,14 @@ fn all(database: u8) -> KeyScope {
 
 impl Counted {
     fn count(&self, scope: &KeyScope) -> u64 {
-        let count = self.counts.count(&self.counts.view(), scope, u64::MAX);
+        let count = self.counts.count(&self.counts.view(), scope, &|| true);
         count.unwrap().unwrap()
     }
 
     fn count_without_scan(&self, scope: &KeyScope) -> Option<u64> {
-        self.counts.count(&self.counts.view(), scope, 0).unwrap()
+        self.counts
+            .count(&self.counts.view(), scope, &|| false)
+            .unwrap()
     }
 }
 
@@ -51,7 +55,10 @@ fn an_older_view_gets_its_own_count() {
     state.sweep();
     state.run("SET c 1; SET d 1");
     assert_eq!(state.count_without_scan(&all(0)), Some(4));
-    assert_eq!(state.counts.count(&older, &all(0), 0).unwrap(), Some(2));
+    assert_eq!(
+        state.counts.count(&older, &all(0), &|| false).unwrap(),
+        Some(2)
+    );
     assert_eq!(state.count_without_scan(&all(0)), Some(4));
 }
 
@@ -61,7 +68,10 @@ fn a_view_from_before_the_journal_is_not_kept() {
     state.run("SET a 1");
     let older = state.counts.view();
     state.run("SET b 1");
-    assert_eq!(state.counts.count(&older, &all(0), 9).unwrap(), Some(1));
+    assert_eq!(
+        state.counts.count(&older, &all(0), &|| true).unwrap(),
+        Some(1)
+    );
     assert_eq!(state.count_without_scan(&all(0)), None);
     state.finish_upkeep();
     assert_eq!(state.count_without_scan(&all(0)), Some(2));
@@ -82,7 +92,9 @@ fn a_flush_of_many_keys_leaves_the_counts_of_other_databases() {
 fn a_large_database_is_counted_in_the_background_while_it_changes() {
     let mut state = Counted::new();
     state.for_keys(0..9_000, put);
-    let count = state.counts.count(&state.counts.view(), &all(0), 100);
+    let is_first = Cell::new(true);
+    let one_step = || is_first.replace(false);
+    let count = state.counts.count(&state.counts.view(), &all(0), &one_step);
     assert_eq!(count.unwrap(), None);
     let mut upkeep = CountUpkeep::default();
     assert!(upkeep.step(&state.counts).unwrap());
@@ -188,7 +200,7 @@ fn assert_counts_equal_scans(counts: &StateCounts, view: &StateView) {
         let records = view.scan(ScanRange::all(database)).with_collections();
         records.map(|record| record.unwrap().0).collect()
     };
-    let count = |scope| counts.count(view, &scope, u64::MAX).unwrap();
+    let count = |scope| counts.count(view, &scope, &|| true).unwrap();
     let expected = |database, is_in: &dyn Fn(&Bytes) -> bool| {
         Some(keys(database).iter().filter(|key| is_in(key)).count() as u64)
     };

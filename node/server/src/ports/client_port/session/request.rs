@@ -364,7 +364,8 @@ impl Session {
             Ok((None, job)) => self.read(mark, Read::Scan(job), scan.options),
             Ok((Some(view), job)) if self.replies.admits(mark) => {
                 let deadline = mark.started + deadline_of(scan.options.deadline);
-                self.lane.serve(mark, deadline, Read::Scan(job), view);
+                self.lane
+                    .serve_pinned(mark, deadline, Read::Scan(job), view);
             }
             Ok(_) => {}
             Err(fault) => {
@@ -485,7 +486,9 @@ impl Session {
             return self.lane.read(mark, footprint, deadline, read);
         };
         match self.lane.replica().raft.stale_view(max_age, mark.token) {
-            Ok(Some(view)) => self.lane.serve(mark, deadline, read, view),
+            Ok(Some(view)) => self
+                .lane
+                .serve_stale(mark, footprint, deadline, (read, view)),
             // The local state is too stale: wait for a shared ReadIndex round.
             Ok(None) => self.lane.read_in_round(mark, footprint, deadline, read),
             Err(error) => self.replies.refuse_read(mark, &error),

@@ -33,6 +33,16 @@ impl<M: Copy, R> Lane<M, R> {
         self.holding.wait.is_some() && self.writes.is_empty()
     }
 
+    /// Whether the unsent requests wait only for reads that run or wait for their client. Such
+    /// reads have their own limits.
+    pub(crate) fn is_behind_reads(&self) -> bool {
+        !(self.group.is_empty() && self.held.is_empty())
+            && self.writes.is_empty()
+            && self.rounds.is_empty()
+            && self.serving.has_repeatable()
+            && !self.serving.has_unstarted()
+    }
+
     /// Refuses the writes that wait for a hold: all after `time_max`, and each before its deadline.
     pub(crate) fn expire_held(&mut self, now: Monotonic, time_max: Duration) {
         let Some(since) = self.holding.since else {

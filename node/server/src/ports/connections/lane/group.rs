@@ -119,8 +119,8 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn submit_requests(&mut self) -> bool {
-        // The view of an earlier read that waits for its round could otherwise contain these writes.
-        if self.rounds.overlap(Footprint::Everything) {
+        // The view of an earlier read could otherwise contain these writes.
+        if self.awaits_view(Footprint::Everything) {
             return false;
         }
         let (commands, price) = (&self.group.commands, self.group.price.as_deref());

@@ -8,10 +8,9 @@ pub(crate) mod division;
 mod slot_statistics;
 pub(crate) mod topology;
 
-use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_redis::acl::KeyAccess;
 use kelp_redis::arguments::integer;
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_redis::route::ClusterCommand;
@@ -20,8 +19,8 @@ use kelp_redis::{Glob, Reply};
 use super::NodeCall;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::execute::UserView;
-use crate::ports::redis_port::key_count::KeyCount;
+use crate::ports::redis_port::execute::{UserView, read_unexpired};
+use crate::ports::redis_port::key_count::{COUNT_TIME_MAX, KeyCount};
 use crate::ports::redis_port::long_trial::{walk_permit, within_memory};
 use crate::ports::redis_port::read::{keys, records};
 use describe::{cluster_id_of, cluster_info, cluster_nodes, cluster_shards, cluster_slots};
@@ -30,8 +29,11 @@ use topology::served_slots;
 
 pub(crate) use topology::{Topology, follow_peers};
 
-/// The most keys that a command about one slot reads.
-const SIZE_EXACT_MAX: usize = 1_000_000;
+/// The most keys that GETKEYSINSLOT reads.
+const PASSED_KEYS_MAX: usize = 1_000_000;
+
+/// COUNTKEYSINSLOT checks its time after this many keys.
+const TIMED_KEY_COUNT: usize = 4_096;
 
 /// The largest reply of GETKEYSINSLOT. Keys with one tag are all in one slot.
 const LISTED_BYTES_MAX: usize = 64 << 20;
@@ -51,15 +53,14 @@ impl NodeCall {
             ClusterCommand::KeySlot => Ok(Reply::count(slot_of(&arguments[2]))),
             ClusterCommand::MyId => Ok(Reply::bulk(cluster_id_of(context, context.node()))),
             ClusterCommand::CountKeysInSlot => match usize::try_from(integer(&arguments[2])?) {
-                Ok(slot @ ..SLOT_COUNT) => {
-                    count_keys(context, self.view().await?, slot..slot + 1).await
-                }
+                Ok(slot @ ..SLOT_COUNT) => self.read(|view| count_keys(context, view, slot)).await,
                 _ => Err(Failure::of("ERR Invalid slot")),
             },
             ClusterCommand::GetKeysInSlot => {
                 match [integer(&arguments[2])?, integer(&arguments[3])?].map(usize::try_from) {
                     [Ok(slot @ ..SLOT_COUNT), Ok(count)] => {
-                        keys_in_slot(context, self.view().await?, slot, count).await
+                        self.read(|view| keys_in_slot(context, view, slot, count))
+                            .await
                     }
                     _ => Err(Failure::of("ERR Invalid slot or number of keys")),
                 }
@@ -73,59 +74,63 @@ impl NodeCall {
 
     /// KEYS, within the slots of this node.
     pub(crate) async fn own_keys(self) -> Result<Reply> {
-        let (UserView { view, rights }, slots) = self.listing().await?;
-        let pattern = Glob::new(&self.arguments[1]);
-        let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
-        let _permit = walk_permit(&self.context).await?;
-        within_memory(&self.context, Reply::bytes, filter).await
+        let (context, client, pattern) = (&self.context, &self.client, &self.arguments[1]);
+        agreed(context).await?;
+        self.read(|UserView { view, rights }| async move {
+            let (pattern, slots) = (Glob::new(pattern), listed_slots(context, client)?);
+            let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
+            let _permit = walk_permit(context).await?;
+            within_memory(context, Reply::bytes, filter).await
+        })
+        .await
     }
 
     /// DBSIZE, within the slots of this node.
     pub(crate) async fn own_size(self) -> Result<Reply> {
-        let (UserView { view, rights }, slots) = self.listing().await?;
-        let context = &self.context;
-        let count = KeyCount::new(&context.replica().raft, view, rights, 0).within_slots(slots);
-        context.on_disk(move || count.run()).await.map(Reply::count)
+        let (context, client) = (&self.context, &self.client);
+        agreed(context).await?;
+        self.read(|UserView { view, rights }| async move {
+            let slots = listed_slots(context, client)?;
+            let count = KeyCount::new(&context.port, rights, 0).within_slots(slots);
+            context.on_disk(move || count.reply(&view)).await
+        })
+        .await
     }
 
-    /// A view, and the slots that this node lists in it.
-    async fn listing(&self) -> Result<(UserView, Range<usize>)> {
-        agreed(&self.context).await?;
-        let view = self.view().await?;
-        Ok((view, listed_slots(&self.context, &self.client)?))
-    }
-
-    /// A view of database 0, the only one in cluster mode.
-    async fn view(&self) -> Result<UserView> {
-        self.context
-            .view_for(self.actor.credential, 0, self.command, &self.arguments)
-            .await
+    /// Reads database 0, the only one in cluster mode.
+    async fn read<R: Future<Output = Result<Reply>>>(
+        &self,
+        read: impl Fn(UserView) -> R,
+    ) -> Result<Reply> {
+        let (context, credential) = (&self.context, self.actor.credential);
+        let view = || context.view_for(credential, 0, self.command, &self.arguments);
+        read_unexpired(context.replica(), view, read).await
     }
 }
 
-/// This is an estimate in a large database.
 async fn count_keys(
     context: &RedisContext,
     UserView { view, rights }: UserView,
-    slots: Range<usize>,
+    slot: usize,
 ) -> Result<Reply> {
-    if !served_slots(context).contains(&slots.start) {
+    if !served_slots(context).contains(&slot) {
         return Ok(Reply::Integer(0));
     }
-    let estimate = context.replica().raft.counts().estimate_keys(0);
+    let clock = Arc::clone(&context.port.clock);
     let count = move || {
-        let mut count = 0_usize;
+        let (mut count, end) = (0_usize, clock.monotonic() + COUNT_TIME_MAX);
         for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
-            if seen == SIZE_EXACT_MAX && rights.allow_all_keys(KeyAccess::Read) {
-                let all = usize::try_from(estimate).unwrap_or(usize::MAX).max(seen);
-                return Ok(count.saturating_mul(all) / seen);
+            if seen.is_multiple_of(TIMED_KEY_COUNT) && clock.monotonic() >= end {
+                return Ok(None);
             }
-            count += usize::from(slots.contains(&slot_of(&found?.0)));
+            count += usize::from(slot_of(&found?.0) == slot);
         }
-        Ok(count)
+        Ok(Some(Reply::count(count)))
     };
     let _permit = walk_permit(context).await?;
-    context.on_disk(count).await.map(Reply::count)
+    context.on_disk(count).await?.ok_or(Failure::of(
+        "ERR the command reads too many keys; CLUSTER SLOT-STATS has an estimate",
+    ))
 }
 
 async fn keys_in_slot(
@@ -143,7 +148,7 @@ async fn keys_in_slot(
             let (key, _) = found?;
             if keys.len() == count_max {
                 break;
-            } else if seen == SIZE_EXACT_MAX || bytes > LISTED_BYTES_MAX {
+            } else if seen == PASSED_KEYS_MAX || bytes > LISTED_BYTES_MAX {
                 return Ok(None);
             } else if slot_of(&key) == slot {
                 bytes += key.len();

@@ -20,7 +20,8 @@ use crate::ports::connections::scan::{
     PageEnd, PageReader, ScanFault, ScanJob, ScanRunner, TOO_MANY_SNAPSHOTS,
 };
 use crate::ports::failure::{Effect, Failure, Result};
-use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::{Call, UserView, read_unexpired};
 use crate::ports::redis_port::long_trial::within_memory;
 use crate::ports::redis_port::relay::{Relayed, spread_of};
 use crate::ports::relay::Origin;
@@ -70,13 +71,13 @@ pub(crate) async fn range(call: NodeCall, database: u8, origin: Origin) -> Resul
 async fn own_range(call: &NodeCall, database: u8, query: &RangeQuery) -> Result<Reply> {
     let context = &call.context;
     let job = job_of(query, database, &context.port)?;
-    let checked = context.view_for(
-        call.actor.credential,
-        database,
-        call.command,
-        &call.arguments,
-    );
-    let newest = checked.await?.view;
+    let credential = call.actor.credential;
+    let view = || context.view_for(credential, database, call.command, &call.arguments);
+    let read = |newest: UserView| own_page(context, job.clone(), newest.view);
+    read_unexpired(context.replica(), view, read).await
+}
+
+async fn own_page(context: &RedisContext, job: ScanJob, newest: StateView) -> Result<Reply> {
     let started = context.port.clock.monotonic();
     let view = job.view(started).map_err(error_of)?.unwrap_or(newest);
     let read = move |limit: ReadLimit| {

@@ -50,7 +50,8 @@ pub(crate) struct TimeSlice(u64);
 impl Parts {
     pub(crate) fn new(context: Arc<RedisContext>, login: Login, mode: PortMode) -> Self {
         let lane = Lane::waiting_for_proposer(&context.port)
-            .with_pops(|mark: &Mark| mark.wait == Wait::Pop);
+            .with_pops(|mark: &Mark| mark.wait == Wait::Pop)
+            .with_read_keys(|mark, read: &Read| super::view::footprint_of_read(*mark, read));
         if context.outage.reconnects() {
             lane.mailbox().stop_at_failure();
             lane.mailbox().wait_for_leader(true);

@@ -1,9 +1,8 @@
 //! Serves reads from their views: from memory if possible, otherwise on a thread that may block.
 //!
 //! Keys expire by the replicated clock, which moves only with log entries. A read that meets a key
-//! whose deadline has passed since the last entry advances that clock and is repeated. Within a
-//! pipeline it cannot be, and sees the key until the next sweep, or until its view refuses the key
-//! (docs/adr/0010).
+//! whose deadline has passed since the last entry returns to the lane, which advances that clock and
+//! has it served again (docs/adr/0090).
 
 mod cached_reads;
 pub(crate) mod scan;
@@ -11,7 +10,7 @@ mod scripts;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kelp_raft::shard::{Coverage, Target};
 use kelp_raft::{NotCached, StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
@@ -34,18 +33,15 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::long_trial::shortage_failure;
-use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::plan::Reading;
-use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
+use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value, keys};
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::replies::recorder::Finished;
 use crate::ports::redis_port::timeouts::DEADLINE;
 use crate::ports::shard::check_read;
 
 use cached_reads::{CachedReads, LoadedArguments, Site};
-
-/// The status of a read that met an overdue key.
-const OVERDUE: Status = Status::NotFound;
 
 /// The work of a GET besides its reply, as its handler would be charged.
 const GET_WORK: u64 = 400;
@@ -190,52 +186,28 @@ impl View {
                 self.serve_request(parts, mark, Arc::new(call), view);
             }
             Read::Request(call) => self.serve_request(parts, mark, call, view),
-            Read::Keys(database, pattern) => {
-                let rights = checked_rights(parts);
-                let class = ReadClass::Walk;
-                parts
-                    .lane
-                    .read_from_disk_as(class, mark, move |out, limit| {
-                        let found = keys(&view, &rights, (database, None), &pattern, limit)?;
-                        Ok(found.map(|found| {
-                            *out = found.encode(mark.version);
-                            Status::Ok
-                        }))
-                    });
+            Read::Keys(database, ref pattern) => {
+                let (rights, pattern) = (checked_rights(parts), pattern.clone());
+                let list = move |view: &StateView, out: &mut BytesMut, limit| {
+                    let found = keys(view, &rights, (database, None), &pattern, limit)?;
+                    Ok(found.map(|found| {
+                        *out = found.encode(mark.version);
+                        Status::Ok
+                    }))
+                };
+                let ready = (mark, read, view);
+                parts.lane.read_from_disk(ReadClass::Walk, ready, list);
             }
             Read::Size(database) => {
-                let view = StateView::clone(&view);
-                let count = KeyCount::new(
-                    &parts.context.replica().raft,
-                    view,
-                    checked_rights(parts),
-                    database,
-                );
-                parts.lane.read_from_disk(mark, move |out, _| {
-                    RespEncoder::new(out, mark.version).count(count.run()?);
+                let count = KeyCount::new(&parts.context.port, checked_rights(parts), database);
+                let count = move |view: &StateView, out: &mut BytesMut, _| {
+                    *out = count.reply(view)?.encode(mark.version);
                     Ok(Some(Status::Ok))
-                });
-            }
-            Read::Scan(database, job) => {
-                let rights = checked_rights(parts);
-                let serve = move |access, out: &mut bytes::BytesMut| {
-                    let mut encoder = RespEncoder::new(out, mark.version);
-                    job.serve(database, &view, &rights, access, &mut encoder)
                 };
-                let mut reply = bytes::BytesMut::new();
-                match serve(Access::Memory, &mut reply).transpose() {
-                    Some(result) if reply.len() <= parts.replies.memory.reply_bytes_free() => {
-                        served(
-                            parts,
-                            mark,
-                            result.map(|status| ServedRead { status, reply }),
-                        );
-                    }
-                    _ => parts
-                        .lane
-                        .read_from_disk(mark, move |out, _| serve(Access::Disk, out)),
-                }
+                let ready = (mark, read, view);
+                parts.lane.read_from_disk(ReadClass::Unknown, ready, count);
             }
+            Read::Scan(database, job) => serve_scan(parts, mark, database, job, view),
         }
     }
 
@@ -265,17 +237,17 @@ impl View {
             &call.request,
         );
         let is_long = matches!(cached, Err(NotCached::TooLong));
-        if let Ok(outcome) = cached
-            && !outcome.saw_overdue
-            && parts.replies.has_memory_for(&outcome.reply)
-        {
-            parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
-            return parts.answer(mark, Ok(outcome.reply));
+        match cached {
+            Ok(outcome) if outcome.saw_overdue => {
+                return parts.lane.repeat_later(mark, Read::Request(call), &view);
+            }
+            Ok(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
+                parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
+                return parts.answer(mark, Ok(outcome.reply));
+            }
+            _ => {}
         }
         let (seed, rights) = (parts.context.next_seed(), checked_rights(parts));
-        if parts.replies.slots.is_last(mark.slot) && mark.wait != Wait::SecondRead {
-            parts.replies.slots.keep_for_repeat(Arc::clone(&call));
-        }
         let is_get = mark.command.is_some_and(Command::is_get);
         let class = if is_long && !is_get {
             ReadClass::Long
@@ -283,9 +255,10 @@ impl View {
             ReadClass::Unknown
         };
         let metrics = Arc::clone(&parts.context.metrics);
+        let ready = (mark, Read::Request(Arc::clone(&call)), view);
         parts
             .lane
-            .read_from_disk_as(class, mark, move |out, mut limit| {
+            .read_from_disk(class, ready, move |view, out, mut limit| {
                 if is_get {
                     // It reads one value, and a second try would read that again.
                     limit.work_max = ReadLimit::NONE.work_max;
@@ -296,17 +269,44 @@ impl View {
                 let Some(outcome) = outcome? else {
                     return Ok(None);
                 };
-                // After an overdue key, the read is usually repeated.
-                if !outcome.saw_overdue {
-                    metrics.activity.add_lookups(lookups);
-                }
+                metrics.activity.add_lookups(lookups);
                 *out = outcome.reply.encode(mark.version);
-                Ok(Some(if outcome.saw_overdue {
-                    OVERDUE
-                } else {
-                    Status::Ok
-                }))
+                Ok(Some(Status::Ok))
             });
+    }
+}
+
+fn serve_scan(
+    parts: &mut Parts,
+    mark: Mark,
+    database: u8,
+    job: Box<ScanJob>,
+    view: Arc<StateView>,
+) {
+    let rights = checked_rights(parts);
+    let serve = move |job: &ScanJob, view: &StateView, access, out: &mut BytesMut| {
+        let mut encoder = RespEncoder::new(out, mark.version);
+        job.serve(database, view, &rights, access, &mut encoder)
+    };
+    let mut reply = BytesMut::new();
+    match serve(&job, &view, Access::Memory, &mut reply).transpose() {
+        Some(Err(StateError::Overdue)) => {
+            parts
+                .lane
+                .repeat_later(mark, Read::Scan(database, job), &view);
+        }
+        Some(result) if reply.len() <= parts.replies.memory.reply_bytes_free() => {
+            served(
+                parts,
+                mark,
+                result.map(|status| ServedRead { status, reply }),
+            );
+        }
+        _ => parts.lane.read_from_disk(
+            ReadClass::Unknown,
+            (mark, Read::Scan(database, job.clone()), view),
+            move |view, out, _| serve(&job, view, Access::Disk, out),
+        ),
     }
 }
 
@@ -317,23 +317,12 @@ pub(crate) fn read(parts: &mut Parts, mark: Mark, read: Read) {
 }
 
 pub(crate) fn served(parts: &mut Parts, mark: Mark, result: Result<ServedRead, StateError>) {
-    let ServedRead { status, reply } = match result {
+    match result {
         Ok(served) => match Shortage::of(&served) {
-            Some(shortage) => return parts.refuse(mark, shortage_failure(shortage)),
-            None => served,
+            Some(shortage) => parts.refuse(mark, shortage_failure(shortage)),
+            None => parts.answer_reserved(mark, served.reply),
         },
-        Err(error) => return parts.refuse(mark, Failure::of_read(&error)),
-    };
-    if status == OVERDUE
-        && let Some(call) = parts.replies.slots.take_repeatable(mark.slot)
-    {
-        let (context, wait) = (Arc::clone(&parts.context), Wait::SecondRead);
-        let advanced = async move { context.advance_clock().await };
-        parts.alone(mark, advanced, move |parts, ()| {
-            read(parts, Mark { wait, ..mark }, Read::Request(call));
-        });
-    } else {
-        parts.answer_reserved(mark, reply);
+        Err(error) => parts.refuse(mark, Failure::of_read(&error)),
     }
 }
 
@@ -446,7 +435,7 @@ fn check_served(parts: &Parts, read: &mut Read) -> Result<(), Target> {
 }
 
 /// The keys that decide the reply to a read.
-fn footprint_of_read(mark: Mark, read: &Read) -> Footprint {
+pub(super) fn footprint_of_read(mark: Mark, read: &Read) -> Footprint {
     match read {
         Read::Get(database, key) => Footprint::of_key(*database, key),
         Read::Request(call) => only_key(mark, call).map_or(Footprint::Everything, |key| {

@@ -305,7 +305,7 @@ impl Parts {
     /// but the proposer refuses it with an earlier write.
     fn may_be_overtaken(&self, mark: Mark) -> bool {
         self.replies.pipeline.has_executed_after(mark.slot)
-            || (matches!(mark.wait, Wait::Read | Wait::SecondRead)
+            || (mark.wait == Wait::Read
                 && self
                     .lane
                     .submitted()
