@@ -12,7 +12,7 @@ enum Port {
     Redis,
 }
 
-const CATALOG: [(&str, Port); 22] = [
+const CATALOG: [(&str, Port); 23] = [
     ("register", Port::Any),
     ("counter", Port::Any),
     ("monotonic", Port::Any),
@@ -26,6 +26,7 @@ const CATALOG: [(&str, Port); 22] = [
     ("pipeline", Port::Client),
     ("mirror", Port::Client),
     ("ttl", Port::Any),
+    ("expiry", Port::Any),
     ("mutex", Port::Any),
     ("lock", Port::Redis),
     ("redis-lists", Port::Redis),
@@ -41,10 +42,11 @@ const CATALOG: [(&str, Port); 22] = [
 pub const NOT_THROUGH_SPLITS: &str = "redis-pubsub";
 
 /// The names that Jepsen's users know.
-const ALIASES: [(&str, &[&str]); 4] = [
+const ALIASES: [(&str, &[&str]); 5] = [
     ("list-append", &["append", "redis-lists"]),
     ("lock", &["lock", "mutex"]),
     ("queue", &["redis-queues"]),
+    ("ttl", &["ttl", "expiry"]),
     ("watch", &["mirror", "redis-watch"]),
 ];
 
@@ -124,6 +126,7 @@ mod tests {
         assert_eq!(watch.chosen, ["redis-watch", "steady"]);
         assert_eq!(watch.lacking_port, ["mirror"]);
         assert_eq!(select("lock").unwrap().chosen, ["mutex", "lock", "steady"]);
+        assert_eq!(select("ttl").unwrap().chosen, ["ttl", "expiry", "steady"]);
         assert_eq!(select("bank"), Err("bank".to_owned()));
         assert!(
             CATALOG

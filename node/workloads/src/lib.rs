@@ -124,8 +124,8 @@ pub fn general() -> Vec<Arc<dyn Workload>> {
     ]
 }
 
-/// The workload of this name: one of [`all`], [`JOBS`], `ttl` or `mutex`. The last two need TTLs that
-/// count elapsed time, which is not promised if all machines reboot, as they do in the simulator.
+/// The workload of this name: one of [`all`], [`JOBS`], `ttl`, `expiry` or `mutex`. The last three need
+/// TTLs that count elapsed time, which is not promised if all machines reboot, as they do in the simulator.
 pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
     all()
         .into_iter()

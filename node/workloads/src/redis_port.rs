@@ -1,10 +1,11 @@
-//! Workloads with commands that only the Redis port has, and two that send TTLs through both ports.
+//! Workloads with commands that only the Redis port has, and three that send TTLs through both ports.
 //!
 //! The general checkers and the reference model do not cover them. Each records its requests and
 //! replies in the history as JSON, and checks them itself, without any code of the product.
 
 mod call;
 mod cycles;
+mod deadlines;
 mod expiring;
 mod fresh;
 mod holds;
@@ -78,8 +79,9 @@ pub fn large_jobs() -> Arc<dyn Workload> {
 }
 
 /// The workloads that measure TTLs with the clock of the clients.
-pub(crate) fn timed() -> [Arc<dyn Workload>; 2] {
+pub(crate) fn timed() -> [Arc<dyn Workload>; 3] {
     [
+        Arc::new(Runner::<deadlines::Deadlines>::default()),
         Arc::new(Runner::<ttls::Ttls>::default()),
         Arc::new(Runner::<mutexes::Mutexes>::default()),
     ]

@@ -1,4 +1,5 @@
 //! Calls on keys with a TTL, through either port, for the workloads `ttl` and `mutex`.
+//! The workload `expiry` shares their [`Caller`].
 
 mod lifetimes;
 
@@ -99,6 +100,17 @@ impl<'a> Caller<'a> {
         }
     }
 
+    /// What a call on `port` needs, if that is the client port.
+    pub(super) fn client_of(&self, port: Port) -> Option<(Client, RequestOptions)> {
+        let client = self.client.clone().filter(|_| port == Port::Client)?;
+        let target = self.session.env.target();
+        let options = RequestOptions {
+            database: target.redis_database,
+            ..request_options(target, self.session.time_limit)
+        };
+        Some((client, options))
+    }
+
     /// Lets one key expire and one stay on each port, which a short load may not have done.
     /// `write` and `test` get a new value and the TTL.
     pub(super) async fn probe(
@@ -136,23 +148,20 @@ impl<'a> Caller<'a> {
         key: &str,
         step: Step,
     ) -> Outcome<Option<Id>> {
+        let client = self.client_of(port);
         let session = &mut *self.session;
         let request = Request {
             port,
             key: key.to_owned(),
             step,
         };
-        let Some(client) = self.client.as_ref().filter(|_| port == Port::Client) else {
+        let Some((client, options)) = client else {
             return session
                 .call(request, &[step.command(key)], |reply| step.parse(reply))
                 .await;
         };
         let (call, target) = (session.begin(&request), session.env.target());
-        let options = RequestOptions {
-            database: target.redis_database,
-            ..request_options(target, session.time_limit)
-        };
-        let outcome = match step.send(client, &target.key(key), options).await {
+        let outcome = match step.send(&client, &target.key(key), options).await {
             Ok(reply) => session.outcome(&[reply], |reply| step.parse(reply)),
             Err(error) => {
                 session.last_problem = error.to_string();
@@ -170,15 +179,24 @@ impl<'a> Caller<'a> {
 /// Checks the calls, and that each port has given all evidence that is `needed`.
 pub(super) fn check(calls: &[(Request, &Recorded)], needed: &[Evidence]) -> Result<(), Finding> {
     let found = lifetimes::verify(calls)?;
-    for (port, name) in [(Port::Client, "client"), (Port::Redis, "Redis")] {
+    for port in [Port::Client, Port::Redis] {
         if calls.iter().any(|(request, _)| request.port == port)
             && let Some(missing) = needed.iter().find(|kind| !found.contains(&(port, **kind)))
         {
-            let reason = format!("no call on the {name} port {}", missing.text());
+            let reason = format!("no call on the {} port {}", port.name(), missing.text());
             return Err(Finding::new(Anomaly::Undecided, reason));
         }
     }
     Ok(())
+}
+
+impl Port {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Client => "client",
+            Self::Redis => "Redis",
+        }
+    }
 }
 
 impl Step {

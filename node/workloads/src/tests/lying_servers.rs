@@ -81,6 +81,26 @@ fn long_or_endless_ttls_are_a_late_expiry() {
     }
 }
 
+/// A server whose lookups with the command of this index see keys for 150 ms longer.
+fn lags<const COMMAND: usize>(server: &mut Server, job: &Job) -> Reply {
+    if job.is(["GET", "EXISTS", "EVAL", "SCAN", "KEYS", "KELP.RANGE"][COMMAND]) {
+        server.millis = server.millis.saturating_sub(150);
+    }
+    server.execute(job)
+}
+
+#[test]
+fn any_lookup_of_a_key_just_after_its_deadline_is_a_late_expiry() {
+    let [redis, client, both] = timed("expiry");
+    for trial in [redis, client] {
+        trial.catches(Anomaly::LateExpiry, lags::<0>);
+        assert_eq!(trial.run(lags::<2>), [Anomaly::LateExpiry]);
+    }
+    for lie in [lags::<1>, lags::<3>, lags::<4>, lags::<5>] {
+        assert_eq!(both.run(lie), [Anomaly::LateExpiry]);
+    }
+}
+
 #[test]
 fn ttls_must_not_follow_a_clock_that_jumps() {
     fn jumps<const BEFORE: u64, const AFTER: u64>(server: &mut Server, job: &Job) -> Reply {
@@ -97,7 +117,7 @@ fn ttls_must_not_follow_a_clock_that_jumps() {
 
 #[test]
 fn a_server_that_halts_beyond_ttls_and_timeouts_is_valid() {
-    for trial in [timed("ttl"), timed("mutex")].concat() {
+    for trial in [timed("ttl"), timed("expiry"), timed("mutex")].concat() {
         let halting = Trial {
             seconds: 60,
             halt_permille: 10,

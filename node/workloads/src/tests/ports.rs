@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use futures_util::future::BoxFuture;
@@ -96,8 +97,15 @@ impl Connection {
                     read.ok().filter(|count| *count > 0)?;
                 }
             }
+            let mut is_behind_job = false;
             while let Some(command) = Reply::take(&mut input).unwrap() {
                 let words = texts(&command);
+                // MULTI is answered here, and must not overtake the job before it.
+                if words[0] == "MULTI" && is_behind_job {
+                    let reply = self.replies.recv().await?.encode(RespVersion::V2);
+                    self.stream.write_all(&reply).await.ok()?;
+                }
+                is_behind_job = words[0] == "PTTL";
                 match words[0].as_str() {
                     "SELECT" => {}
                     "MULTI" => self.next.is_transaction = true,
@@ -144,7 +152,10 @@ impl Connection {
             }
             let (status, value) = self.execute(&request).await?;
             let response = Response {
-                fields: ResponseFields::with_revision(revision),
+                fields: ResponseFields {
+                    time_left: self.time_left(&request).await,
+                    ..ResponseFields::with_revision(revision)
+                },
                 value: &value,
                 ..Response::new(id, request.opcode(), status)
             };
@@ -199,6 +210,17 @@ impl Connection {
             other => assert!(!matches!(other, Reply::Error(_)), "{other:?}"),
         }
         Some((Status::Ok, out))
+    }
+
+    /// Only witnesses get their TTL, because it costs a second job.
+    async fn time_left(&mut self, request: &Request<'_>) -> Option<Duration> {
+        let is_get = matches!(request, Request::Get { .. });
+        (is_get && request.key().ends_with(b"/witness")).then_some(())?;
+        self.submit(Some(vec!["PTTL".into(), text(request.key()).into()]))?;
+        match self.replies.recv().await? {
+            Reply::Integer(left) => left.try_into().ok().map(Duration::from_millis),
+            other => panic!("{other:?} is no TTL"),
+        }
     }
 
     fn submit(&mut self, last: Option<Vec<String>>) -> Option<()> {

@@ -45,6 +45,8 @@ impl Server {
                 Reply::bulks(["subscribe".into()])
             }
             "PING" => Reply::bulks(["pong".into()]),
+            // The workloads ask only for the range of one key, and read only its entries.
+            "KELP.RANGE" => Reply::Array(vec![self.command(&["KEYS".into(), words[1].clone()])]),
             "WATCH" => {
                 self.watches
                     .insert(job.connection, Some(words[1].clone().into()));
