@@ -100,7 +100,7 @@ async fn the_keys_are_counted_again_after_an_install() {
     cluster.restart(victim).await;
     let exact_and_estimated = |raft: &Raft| {
         let (counts, scope) = (raft.counts(), KeyScope::readable(0, &Rights::all("user")));
-        let exact = counts.count(&raft.state().view(), &scope, u64::MAX);
+        let exact = counts.count(&raft.state().view(), &scope, &|| true);
         counts.complete_estimates();
         let mut upkeep = CountUpkeep::default();
         while upkeep.step(counts).unwrap() {}
