@@ -3,14 +3,18 @@
 //! The key holds `ID:NAME`, where the id is random. Renewal, release and fenced writes compare that
 //! value, which stays while the revision changes. The token is the revision of the first write.
 
+mod lease_clock;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_seams::SystemClock;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
+use self::lease_clock::LeaseClock;
 use crate::{
     Client, ClientError, Condition, Content, Expiry, Operation, OwnedTransaction, RequestOptions,
     Revision, Status, Swapped, WatchOptions,
@@ -92,7 +96,8 @@ struct Lease {
     key: Bytes,
     value: Bytes,
     options: LockOptions,
-    /// The key cannot expire before this time. Invariant: once it has passed, it stays.
+    clock: LeaseClock<SystemClock>,
+    /// The key cannot expire before this time of `clock`. Invariant: once it has passed, it stays.
     end: watch::Sender<Instant>,
 }
 
@@ -146,7 +151,8 @@ impl Lock {
         }
         let id = format!("{:016x}{:016x}:", client.random(), client.random());
         let value = Bytes::from([id.as_bytes(), &options.name].concat());
-        let (asked, expiry) = (Instant::now(), Expiry::After(options.ttl));
+        let clock = LeaseClock::new(SystemClock::new());
+        let (asked, expiry) = (clock.now(), Expiry::After(options.ttl));
         let request = RequestOptions {
             expiry,
             ..options.request()
@@ -160,6 +166,7 @@ impl Lock {
             key: Bytes::copy_from_slice(key.as_ref()),
             value,
             options: options.clone(),
+            clock,
             end: watch::Sender::new(asked + options.ttl),
         });
         let keep_alive = || tokio::spawn(Arc::clone(&lease).keep_alive()).abort_handle();
@@ -181,18 +188,18 @@ impl Lock {
         self.lease.transaction()
     }
 
-    /// Whether the lock is surely held, by this machine's clock, which stops while the machine
-    /// sleeps. Once false, it stays so.
+    /// Whether the lock is surely held, by this machine's clock, which includes the time that it
+    /// has slept. Once false, it stays so.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.lease.end()
+        self.lease.clock.now() < self.lease.end()
     }
 
     /// Resolves when the lock may be lost: it was not renewed in time, or its key was replaced.
     pub async fn lost(&self) {
         let mut end = self.lease.end.subscribe();
         loop {
-            let until = *end.borrow_and_update();
-            if timeout_at(until, end.changed()).await.is_err() && !self.is_held() {
+            let left = self.lease.clock.until(*end.borrow_and_update());
+            if timeout(left, end.changed()).await.is_err() && !self.is_held() {
                 return;
             }
         }
@@ -246,8 +253,8 @@ impl Lease {
         let period = self.options.ttl / RENEWALS_PER_TTL;
         let mut next = self.end() - period * (RENEWALS_PER_TTL - 1);
         loop {
-            sleep_until(next).await;
-            next = Instant::now() + period;
+            sleep(self.clock.until(next)).await;
+            next = self.clock.now() + period;
             match self.renew().await {
                 Ok(true) => {}
                 Ok(false) => return,
@@ -257,8 +264,10 @@ impl Lease {
     }
 
     async fn renew(&self) -> Result<bool, ClientError> {
-        let (asked, ttl) = (Instant::now(), self.options.ttl);
+        let (asked, ttl) = (self.clock.now(), self.options.ttl);
         if self.end() <= asked {
+            // After a sleep of the machine, the timer of `lost` is late.
+            self.end.send_modify(|_| {});
             return Ok(false);
         }
         let renewal = self
@@ -268,7 +277,7 @@ impl Lease {
             .client
             .transact_with(&renewal, &self.options.request())
             .await?;
-        let now = Instant::now();
+        let now = self.clock.now();
         self.end.send_modify(|end| {
             let is_held = renewed.succeeded && now < *end;
             *end = if is_held {
