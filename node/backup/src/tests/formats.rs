@@ -144,7 +144,7 @@ fn segments_may_overlap_but_a_gap_ends_them() {
 fn targets_and_moments_are_read_as_people_write_them() {
     let shown = |text: &str| Target::parse(Path::new(text)).map(|target| target.to_string());
     assert_eq!(shown("S3://bucket//a/b/"), Ok("s3://bucket/a/b".to_owned()));
-    assert_eq!(shown("dir/s3://x"), Ok("dir/s3://x".to_owned()));
+    assert_eq!(shown("./dir/s3://x"), Ok("./dir/s3://x".to_owned()));
     for wrong in [
         "s3://",
         "s3://key:secret@host/b",

@@ -225,7 +225,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     let path = &disk.paths_with(".wal")[0];
     let durable = disk.durable_bytes(path).unwrap();
     disk.corrupt(path, |bytes| *bytes = durable).unwrap();
-    writer.restart();
+    writer.reopen();
     for _ in 0..2 {
         assert!(matches!(reader.refresh(), Err(OpenError::Replaced { .. })));
     }

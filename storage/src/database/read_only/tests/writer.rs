@@ -123,6 +123,10 @@ impl Writer {
 
     pub(super) fn restart(&mut self) {
         self.database.close().unwrap();
+        self.reopen();
+    }
+
+    pub(super) fn reopen(&mut self) {
         self.database = self.stage.open_with(self.options.clone()).unwrap();
     }
 
