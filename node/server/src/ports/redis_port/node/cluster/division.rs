@@ -46,7 +46,7 @@ pub(crate) struct Division {
 
 #[derive(Clone, Default)]
 struct State {
-    /// Counts the changes.
+    /// Counts the changes, except that from no slots: no older division names this node.
     number: u64,
     /// The hash of the nodes and their slots.
     fingerprint: u64,
@@ -92,7 +92,7 @@ impl State {
             self.former.start.min(self.own.start)..self.former.end.max(self.own.end)
         };
         *self = Self {
-            number: self.number + 1,
+            number: self.number + u64::from(!self.own.is_empty()),
             fingerprint,
             since: Some(Instant::now()),
             is_shown: false,
