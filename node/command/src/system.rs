@@ -16,6 +16,13 @@ use rustix::process::{Resource, getpriority_process, getrlimit, setpriority_proc
 
 use crate::files;
 
+/// The user's data directory, below the home directory.
+pub const DATA_HOME: &str = if cfg!(target_os = "macos") {
+    "Library/Application Support"
+} else {
+    ".local/share"
+};
+
 /// The lowest priority of Linux.
 const NICENESS_MAX: i32 = 19;
 

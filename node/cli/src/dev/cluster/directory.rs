@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kelp_command::words::for_shell;
-use kelp_command::{Environment, Failure, files, terminal};
+use kelp_command::{Environment, Failure, files, system, terminal};
 use kelp_seams::Rng;
 use tokio::time::{Instant, sleep};
 
@@ -16,13 +16,6 @@ use crate::dev::supervisor::STOP_GRACE;
 
 /// The contents of the marker file.
 const MARKER_TEXT: &[u8] = b"This directory belongs to `kelp dev`.\n";
-
-/// The user's data directory, below the home directory.
-const DATA_HOME: &str = if cfg!(target_os = "macos") {
-    "Library/Application Support"
-} else {
-    ".local/share"
-};
 
 /// The pause between two checks whether a node has exited.
 const EXIT_POLL: Duration = Duration::from_millis(50);
@@ -42,7 +35,7 @@ impl Place {
         // With a relative path, the place would depend on the working directory.
         let path = |name| environment(name).map(PathBuf::from);
         let path = |name| path(name).filter(|path| path.is_absolute());
-        let data = path("XDG_DATA_HOME").or_else(|| Some(path("HOME")?.join(DATA_HOME)));
+        let data = path("XDG_DATA_HOME").or_else(|| Some(path("HOME")?.join(system::DATA_HOME)));
         let data = data.ok_or_else(|| {
             Failure::usage("HOME names no directory for the data: give --dir DIR or --temporary")
         })?;
