@@ -86,7 +86,8 @@ fn users_are_added_changed_and_removed() {
 
     let app = kelp.add("app", "--role write --prefix a*: --single-key k");
     let expected = json!({"name": "app", "on": true, "nopass": false, "passwords": [1],
-        "certificates": [], "keys": [r"~a\*:*", "~k"], "commands": "+@all -@metrics"});
+        "certificates": [], "keys": [r"~a\*:*", "~k"], "commands": "+@all -@metrics",
+        "channels": [r"&a\*:*"]});
     assert_eq!(kelp.json(&format!("{app} user whoami")), expected);
     assert_eq!(kelp.json(&format!("{ADMIN} user list"))[2], expected);
     kelp.succeeds(&format!("{app} put a*:1 v"));
