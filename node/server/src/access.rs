@@ -276,7 +276,11 @@ impl Access {
                 };
                 match round.await {
                     Ok(()) => break,
-                    Err(ReadError::Stopped) => return false,
+                    Err(ReadError::Stopped) => {
+                        // A Redis connection asks again at once, until the node has closed it.
+                        tokio::time::sleep(ROUND_PAUSE).await;
+                        return false;
+                    }
                     Err(_) if leadership.is_lost() => return false,
                     Err(_) => tokio::time::sleep(ROUND_PAUSE).await,
                 }
