@@ -85,7 +85,9 @@ impl HangingDisk {
             ..Seams::system().unwrap()
         };
         let executor = Arc::clone(&seams.executor);
-        let database = Database::open(directory(), options(2), seams).unwrap();
+        let database = Database::open(directory(), options(2), seams)
+            .unwrap()
+            .unsynced();
         let hanging = Self {
             release,
             keyspace: database.keyspace("test").unwrap(),

@@ -98,7 +98,9 @@ fn seams(disk: &MemFs) -> Seams {
 }
 
 fn open(disk: &MemFs) -> Database {
-    Database::open(directory(), DatabaseOptions::for_tests(), seams(disk)).unwrap()
+    Database::open(directory(), DatabaseOptions::for_tests(), seams(disk))
+        .unwrap()
+        .unsynced()
 }
 
 fn keys(database: &Database, name: &str) -> BTreeSet<Bytes> {

@@ -77,11 +77,8 @@ impl Stage {
         self.open_with(DatabaseOptions::for_tests())
     }
 
-    /// Writes without options are not synced, so that a test decides when the syncs happen.
     pub(crate) fn open_with(&self, options: DatabaseOptions) -> Result<Database, OpenError> {
-        let mut database = Database::open(directory(), options, self.seams.clone())?;
-        database.durability = Durability::Os;
-        Ok(database)
+        Database::open(directory(), options, self.seams.clone()).map(Database::unsynced)
     }
 
     /// Runs the jobs until all of them wait.
@@ -185,6 +182,14 @@ impl Site {
 
     pub(crate) fn run(&self) {
         self.stage.run();
+    }
+}
+
+impl Database {
+    /// Writes without options are then not synced, so that a test decides when the syncs happen.
+    pub(crate) fn unsynced(mut self) -> Self {
+        self.durability = Durability::Os;
+        self
     }
 }
 

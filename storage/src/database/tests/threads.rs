@@ -60,7 +60,9 @@ fn logs_of_one_database_do_not_disturb_each_other() {
             hot_tail_bytes: 512,
             ..DatabaseOptions::default()
         };
-        Database::open(directory.path(), options, seams.clone()).unwrap()
+        Database::open(directory.path(), options, seams.clone())
+            .unwrap()
+            .unsynced()
     };
     let database = open();
     let (sender, receiver) = mpsc::channel();

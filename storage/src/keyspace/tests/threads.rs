@@ -13,7 +13,9 @@ fn threads_share_syncs_and_lose_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {
         let seams = Seams::system().unwrap();
-        Database::open(directory.path(), DatabaseOptions::for_tests(), seams).unwrap()
+        Database::open(directory.path(), DatabaseOptions::for_tests(), seams)
+            .unwrap()
+            .unsynced()
     };
     let database = open();
     let keyspace = database.keyspace("shared").unwrap();

@@ -114,7 +114,9 @@ fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
         ..real_seams()
     };
     let options = DatabaseOptions::for_tests();
-    let database = Database::open(directory(), options.clone(), seams.clone()).unwrap();
+    let database = Database::open(directory(), options.clone(), seams.clone())
+        .unwrap()
+        .unsynced();
     let [_, second] = ["a", "b"].map(|name| database.keyspace(name).unwrap());
     let check_copy = |path: &std::path::Path| {
         let copy = ReadOnlyDatabase::open(path, &options, &seams).unwrap();

@@ -105,7 +105,9 @@ fn transfer_and_audit(core_count: usize) {
     let mut seams = real_seams();
     seams.executor = Arc::new(WithCores(seams.executor, core_count));
     let executor = Arc::clone(&seams.executor);
-    let database = Database::open(directory.path(), options(), seams).unwrap();
+    let database = Database::open(directory.path(), options(), seams)
+        .unwrap()
+        .unsynced();
     let keyspace = database.unlogged_keyspace("bank").unwrap();
     let mut batch = WriteBatch::new();
     for account in 0..ACCOUNTS {

@@ -64,7 +64,9 @@ fn readers_see_whole_states_while_tables_are_made_and_merged() {
     let directory = tempfile::tempdir().unwrap();
     let open = || {
         let seams = Seams::system().unwrap();
-        Database::open(directory.path(), options(), seams).unwrap()
+        Database::open(directory.path(), options(), seams)
+            .unwrap()
+            .unsynced()
     };
     let database = open();
     let keyspace = database.unlogged_keyspace("test").unwrap();
