@@ -36,9 +36,11 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpClusterOpen", logins::open_to_other_hosts),
     ("KelpBackupOld", old_backup),
     ("KelpBackupFails", lost_backup_target),
-    ("KelpCertificateExpires", |program| certificate(program, 10)),
+    ("KelpCertificateExpires", |program| {
+        certificates::expiring_node(program, 10)
+    }),
     ("KelpCertificateExpiresNow", |program| {
-        certificate(program, 1)
+        certificates::expiring_node(program, 1)
     }),
     ("KelpCaExpires", certificates::expiring_ca),
     ("KelpPortCertificateExpires", certificates::expiring_ports),
@@ -104,7 +106,7 @@ fn slow_syncs(program: &Path) -> Result<Sampled> {
         ("KELP_ELECTION_MIN", "2s"),
         ("KELP_ELECTION_MAX", "3s"),
     ];
-    let mut recording = recording.restart(&variables, |_| Ok(()))?;
+    let mut recording = recording.restart(&variables)?;
     sample_writes(&mut recording, 70)?;
     recording.finish(0)
 }
@@ -144,17 +146,6 @@ fn descriptors(program: &Path) -> Result<Sampled> {
     recording.sample(40)?;
     drop(clients);
     recording.finish(0)
-}
-
-/// Replaces the two-year certificate of one node by one of which only `days` are left.
-fn certificate(program: &Path, days: u32) -> Result<Sampled> {
-    let recording = Recording::healthy(program, &[])?.restart(&[], |directory| {
-        let certificates = directory.join("certs");
-        let bundle = certificates.join("n1");
-        std::fs::remove_dir_all(&bundle).with_context(|| bundle.display().to_string())?;
-        certificates::write_aged(&certificates, &bundle, days * DAY)
-    })?;
-    recording.finish(20)
 }
 
 /// Clients that speak another protocol.

@@ -27,6 +27,14 @@ pub(super) fn expiring_ca(program: &Path) -> Result<Sampled> {
     })
 }
 
+/// Replaces the two-year certificate of a running node by one of which only `days` are left. A
+/// start of `kelp dev` would renew it.
+pub(super) fn expiring_node(program: &Path, days: u32) -> Result<Sampled> {
+    change_files(program, "ok", |certs, _| {
+        Ok(issue(&Authority::open(certs)?, days * DAY)?.replace(&certs.join("n1"))?)
+    })
+}
+
 /// A certificate with ten days left for the client ports.
 pub(super) fn expiring_ports(program: &Path) -> Result<Sampled> {
     change_files(program, "ok", |_, outside| {
@@ -46,7 +54,7 @@ pub(super) fn damaged_files(program: &Path) -> Result<Sampled> {
 fn change_files(
     program: &Path,
     result: &str,
-    change: fn(&Path, &Path) -> Result<()>,
+    change: impl FnOnce(&Path, &Path) -> Result<()>,
 ) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let outside = folder.path().join(OUTSIDE);
@@ -72,11 +80,6 @@ fn write_outside(directory: &Path, left: Duration) -> Result<()> {
     let authority = Authority::generate(ClusterId::new([9; 16]), &clock, &rng)?;
     issue(&authority, left)?.write(directory)?;
     Ok(fs::remove_file(directory.join("ca.crt"))?)
-}
-
-/// Writes a bundle of node 1 from the CA in `authority`, with only `left` of its lifetime left.
-pub(super) fn write_aged(authority: &Path, bundle: &Path, left: Duration) -> Result<()> {
-    Ok(issue(&Authority::open(authority)?, left)?.write(bundle)?)
 }
 
 fn issue(authority: &Authority, left: Duration) -> Result<Bundle> {

@@ -29,7 +29,7 @@ pub(super) fn wrong_passwords(program: &Path) -> Result<Sampled> {
 /// The nodes get a port on all addresses. It admits only certificates of this cluster's own CA.
 pub(super) fn open_to_other_hosts(program: &Path) -> Result<Sampled> {
     let variables = [("KELP_RESP_CLUSTER", "0.0.0.0:0")];
-    let recording = Recording::healthy(program, &[])?.restart(&variables, |_| Ok(()))?;
+    let recording = Recording::healthy(program, &[])?.restart(&variables)?;
     let mut sampled = recording.finish(2 * MINUTE)?;
     // The alert leaves new nodes an hour. All samples get it, also those before the fault.
     for (series, values) in &mut sampled.series {

@@ -66,15 +66,10 @@ impl Recording {
         })
     }
 
-    /// Stops the cluster, calls `change` with its directory, and starts it with other variables.
-    pub(super) fn restart(
-        mut self,
-        variables: &[(&str, &str)],
-        change: impl FnOnce(&Path) -> Result<()>,
-    ) -> Result<Self> {
+    /// Stops the cluster, and starts it with other variables.
+    pub(super) fn restart(mut self, variables: &[(&str, &str)]) -> Result<Self> {
         let directory = self.cluster.directory().to_owned();
         self.cluster.stop()?;
-        change(&directory)?;
         self.cluster = DevCluster::start_with(&self.program, &directory, variables)?;
         Ok(self)
     }
