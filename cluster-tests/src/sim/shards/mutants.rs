@@ -70,7 +70,8 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "list_foreign_keys",
-        place: "node/server/src/ports/redis_port/node/cluster/topology.rs",
+        place: "node/server/src/ports/redis_port/node/cluster/topology.rs \
+                node/server/src/ports/redis_port/node/cluster/division.rs",
         bug: "A node lists the keys of all slots, also those that wait for the cleanup.",
         needs: Shards(Suspension),
         finder: "a node lists only what its shard has",

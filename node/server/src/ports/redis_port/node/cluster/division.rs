@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kelp_raft::NodeId;
+use kelp_seams::mutant;
 use tokio::time::{Instant, sleep};
 
 use super::topology::{own_slots, served_slots, slot_owners};
@@ -117,6 +118,10 @@ pub(super) fn note_shown(context: &RedisContext, client: &Client) {
 
 /// Waits until the nodes have the same division, without which their listings do not add up.
 pub(crate) async fn agreed(context: &RedisContext) -> Result<()> {
+    // The wait usually outlasts the cleanup after a split, which would hide this planted bug.
+    if mutant!("list_foreign_keys") {
+        return Ok(());
+    }
     while let Some(since) = update(context).disputed_since {
         if since.elapsed() >= AGREEMENT_TIME_MAX {
             return Err(DISPUTED);
