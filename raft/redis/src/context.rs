@@ -24,8 +24,8 @@ use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, EXACT_FEATURES, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request,
-    Result, Store,
+    Class, Deadline, Error, Event, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES, Overlay, Reply,
+    Request, Result, Store,
 };
 
 use budget::Budget;
@@ -102,7 +102,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: EXACT_FEATURES,
+            features: MIGRATION_FEATURES,
             user_id: 0,
             database,
             version: RespVersion::V2,

@@ -131,3 +131,6 @@ pub const PARTS_FEATURES: u32 = 20;
 
 /// The first feature version of release 0.5.0. It replaces wrong replies by right ones or by errors.
 pub const EXACT_FEATURES: u32 = 22;
+
+/// The feature version that adds the commands, rules and payloads of Redis 8.8 and Valkey 9.1.
+pub const MIGRATION_FEATURES: u32 = 23;

@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::layout::{owner_of, record_key};
 use crate::stored::Stored;
 use crate::{
-    COSTS_FEATURES, Context, Direction, EXACT_FEATURES, Environment, Event, MemoryStore, Outcome,
-    Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
+    COSTS_FEATURES, Context, Direction, Environment, Event, MIGRATION_FEATURES, MemoryStore,
+    Outcome, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
 };
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
@@ -46,7 +46,7 @@ impl Server {
             environment,
             version: RespVersion::V2,
             database: 0,
-            features: EXACT_FEATURES,
+            features: MIGRATION_FEATURES,
             cost: (0, 0),
         }
     }
@@ -341,7 +341,7 @@ pub(crate) fn assert_as_recorded(
 ) {
     assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, &normalize);
     assert_as_recorded_at(COSTS_FEATURES - 1, name, lines, &normalize);
-    assert_as_recorded_at(EXACT_FEATURES, name, lines, &normalize);
+    assert_as_recorded_at(MIGRATION_FEATURES, name, lines, &normalize);
 }
 
 /// Like `assert_as_recorded`, at a feature version.

@@ -28,7 +28,7 @@
 //! | 19 | the changes of Redis commands that `docs/formats/redis.md` lists for it; the heads of large records in the indexes of tables; the peer message `holds` |
 //! | 20 | the changes of RESTORE and ZSCAN that `docs/formats/redis.md` lists for it |
 //! | 21 | the peer message `clock`; sent to any peer that supports it |
-//! | 22 | the changes that `docs/formats/redis.md` and `docs/formats/access.md` list for it |
+//! | 22, 23 | the changes that `docs/formats/redis.md` and `docs/formats/access.md` list for them |
 
 use kelp_storage::SstableFormat;
 
@@ -151,6 +151,9 @@ pub const CLOCK_FEATURES: u32 = 21;
 
 /// The feature version that replaces wrong replies by right ones or by errors.
 pub const EXACT_FEATURES: u32 = kelp_redis::EXACT_FEATURES;
+
+/// The feature version that adds the commands, rules and payloads of Redis 8.8 and Valkey 9.1.
+pub const MIGRATION_FEATURES: u32 = kelp_redis::MIGRATION_FEATURES;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

@@ -47,9 +47,9 @@ pub use features::{
     RELEASE_0_3_FEATURES, UnknownFeatures, indexed_head_bytes, sstable_format,
 };
 pub use features::{
-    CLOCK_FEATURES, COSTS_FEATURES, EPOCH_FEATURES, EXACT_FEATURES, OPERATION_FEATURES,
-    OWN_COMMANDS_FEATURES, PARTS_FEATURES, RELAY_FEATURES, SHARD_FEATURES, SIZES_FEATURES,
-    SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
+    CLOCK_FEATURES, COSTS_FEATURES, EPOCH_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES,
+    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, PARTS_FEATURES, RELAY_FEATURES, SHARD_FEATURES,
+    SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
 };
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{

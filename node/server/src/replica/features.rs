@@ -8,7 +8,7 @@ mod hold;
 mod message;
 mod raise;
 
-use kelp_raft::{EXACT_FEATURES, KnownFeatures, sstable_format};
+use kelp_raft::{KnownFeatures, MIGRATION_FEATURES, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use hold::{UpgradeHold, supported_by_all};
@@ -18,7 +18,7 @@ pub(crate) use raise::{answers, members_below, raise};
 /// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
-    newest: EXACT_FEATURES,
+    newest: MIGRATION_FEATURES,
 };
 
 /// `options` with formats that every binary reads, until the cluster's feature version is known.

@@ -6,7 +6,7 @@
 use super::{Flag, Handler, Spec, all, find};
 use crate::testing::{Server, split};
 use crate::tests::fixture;
-use crate::{EXACT_FEATURES, Reply};
+use crate::{MIGRATION_FEATURES, Reply};
 
 /// Each line of `syntax.txt`, with the row that it names.
 pub(super) fn lines() -> impl Iterator<Item = (&'static Spec, &'static str)> {
@@ -116,7 +116,7 @@ fn each_syntax_has_the_arity_of_its_row() {
 #[test]
 fn the_data_commands_accept_each_form_of_their_syntax() {
     let mut server = fixture(128);
-    server.features = EXACT_FEATURES;
+    server.features = MIGRATION_FEATURES;
     server.environment.work_max = Server::new().environment.work_max;
     let libraries = server.bulk("function dump");
     let value = server.bulk("dump n");
