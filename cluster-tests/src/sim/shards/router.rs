@@ -177,10 +177,12 @@ impl Router {
                 reply => Ok(reply),
             };
         }
-        // The node closes after a relayed write in doubt, and libraries do after LOADING.
+        // The node closes after a relayed write in doubt, and refuses the commands behind a failure.
         let ends = |answer: &Answer| match answer {
             Ok(_) => false,
-            Err(Unserved::Refused(text)) => text.starts_with("LOADING "),
+            Err(Unserved::Refused(text)) => {
+                text.starts_with("LOADING ") || text.starts_with("CLUSTERDOWN ")
+            }
             Err(Unserved::Unknown(_)) => true,
         };
         if !answers.iter().any(ends) {

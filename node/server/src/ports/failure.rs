@@ -252,6 +252,11 @@ impl Failure {
         Self::new([b"LOADING ", &self.reason()[..]].concat()).caused_by(self.cause)
     }
 
+    /// What a Redis Cluster that cannot serve would say instead. Its clients then read the slots.
+    pub(crate) fn into_cluster_down(self) -> Self {
+        Self::new([b"CLUSTERDOWN ", &self.reason()[..]].concat()).caused_by(self.cause)
+    }
+
     /// The failure of an EXEC that is refused with this one.
     pub(crate) fn discarding(self) -> Self {
         Self::whole(text_of(Error::Reply(self.resp_error()).discarding())).caused_by(self.cause())

@@ -94,6 +94,7 @@ impl Connection {
         let addresses = Addresses {
             client: login.caller.address(),
             listener: mode.address,
+            is_cluster: mode.kind == ServerKind::Cluster,
         };
         let (id, now) = (context.next_client(), context.port.clock.monotonic());
         let client = context.registry().clients.add(id, addresses, now, mailbox);

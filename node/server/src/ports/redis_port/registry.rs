@@ -256,7 +256,8 @@ impl ChangeListener for Registry {
 }
 
 /// Closes subscribed, tracking and blocked clients while this node has no leader, or its apply is
-/// stuck: nothing would wake them.
+/// stuck: nothing would wake them. So are cluster clients: one that knows no other node returns to
+/// its first addresses only when its last connection has closed.
 pub(super) async fn close_when_isolated(context: Arc<RedisContext>) {
     let mut seconds = 0;
     loop {
@@ -273,10 +274,9 @@ pub(super) async fn close_when_isolated(context: Arc<RedisContext>) {
             } else {
                 "this node applies no committed entries"
             });
-            context
-                .registry()
-                .clients
-                .kill_where(|_, details| details.redirect.is_some() || details.is_blocked);
+            context.registry().clients.kill_where(|client, details| {
+                client.is_cluster || details.redirect.is_some() || details.is_blocked
+            });
         }
     }
 }

@@ -43,6 +43,8 @@ pub(crate) struct Client {
     pub(crate) id: u64,
     pub(crate) address: SocketAddr,
     pub(crate) listener: SocketAddr,
+    /// Whether that is the cluster-mode port.
+    pub(crate) is_cluster: bool,
     pub(crate) written: WrittenShards,
     /// On the cluster-mode port: the number of the division of the slots that it surely knows.
     pub(crate) division: AtomicU64,
@@ -63,6 +65,7 @@ pub(crate) struct Client {
 pub(crate) struct Addresses {
     pub(crate) client: SocketAddr,
     pub(crate) listener: SocketAddr,
+    pub(crate) is_cluster: bool,
 }
 
 /// What CLIENT LIST shows.
@@ -152,6 +155,7 @@ impl Clients {
             id,
             address: addresses.client,
             listener: addresses.listener,
+            is_cluster: addresses.is_cluster,
             written: WrittenShards::default(),
             division: AtomicU64::new(0),
             since,

@@ -18,6 +18,7 @@ fn subscribed() -> (Registry, Arc<Client>) {
     let addresses = Addresses {
         client: address,
         listener: address,
+        is_cluster: false,
     };
     let client = registry.clients.add(1, addresses, START, Arc::default());
     client.details().subscriptions[0] = 1;

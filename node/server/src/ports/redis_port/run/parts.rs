@@ -18,7 +18,7 @@ use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::login::Login;
-use crate::ports::redis_port::listener::PortMode;
+use crate::ports::redis_port::listener::{PortMode, ServerKind};
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::Order;
 use crate::ports::redis_port::pass::Pass;
@@ -54,7 +54,9 @@ impl Parts {
             .with_read_keys(|mark, read: &Read| super::view::footprint_of_read(*mark, read));
         if context.outage.reconnects() {
             lane.mailbox().stop_at_failure();
-            lane.mailbox().wait_for_leader(true);
+            // A cluster client can use another node.
+            lane.mailbox()
+                .wait_for_leader(mode.kind != ServerKind::Cluster);
         }
         Self {
             connection: Connection::new(

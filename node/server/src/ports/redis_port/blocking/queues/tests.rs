@@ -15,6 +15,7 @@ fn join(queues: &WaitQueues, line: &str) -> Arc<Waiter> {
     let addresses = Addresses {
         client: address,
         listener: address,
+        is_cluster: false,
     };
     let client = Clients::default().add(1, addresses, Monotonic::from_nanos(0), Arc::default());
     let words = line.split(' ').map(|word| Bytes::from(word.to_owned()));

@@ -1,7 +1,8 @@
 //! Turns the results of commands into replies, and decides what a failure does to its connection.
 //!
-//! With `resp_outage = "reconnect"`, "not executed" becomes `LOADING`, and "unknown" closes the
-//! connection after the earlier replies. The commands behind the failed one are refused.
+//! With `resp_outage = "reconnect"`, "not executed" becomes `LOADING`, or `CLUSTERDOWN` on the
+//! cluster-mode port, and "unknown" closes the connection after the earlier replies. The commands
+//! behind the failed one are refused.
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::Reply;
@@ -220,9 +221,18 @@ impl Parts {
         }
         let failure = Failure::unavailable(BEHIND);
         if self.context.outage.reconnects() {
-            failure.into_loading()
+            self.stalled(failure)
         } else {
             failure
+        }
+    }
+
+    /// What a Redis that cannot serve says on this port, in place of a failure without effect.
+    pub(crate) fn stalled(&self, failure: Failure) -> Failure {
+        if self.connection.is_cluster() {
+            failure.into_cluster_down()
+        } else {
+            failure.into_loading()
         }
     }
 
@@ -231,7 +241,7 @@ impl Parts {
         if is_ordered {
             self.stop_pipeline(mark);
         }
-        self.reject(mark, Failure::unavailable(BEHIND).into_loading());
+        self.reject(mark, self.stalled(Failure::unavailable(BEHIND)));
     }
 
     pub(crate) fn refuse_behind_failure(&mut self, mut mark: Mark) {
@@ -273,7 +283,7 @@ impl Parts {
                 // After CLIENT REPLY OFF, the client would not learn that its next commands are refused.
                 let is_heard = self.replies.slots.is_on();
                 if effect == Effect::NotExecuted && is_heard && !self.may_be_overtaken(mark) {
-                    return self.append_error(mark, failure.into_loading(), CommandResult::Refusal);
+                    return self.append_error(mark, self.stalled(failure), CommandResult::Refusal);
                 }
                 // Its slot stays open, or the client would take a later reply for this one.
                 self.close_at(mark.slot);

@@ -61,7 +61,7 @@ impl Batch {
                 && parts.replies.slots.is_on()
             {
                 lanes.stop(parts, lane, mark.slot);
-                return parts.refuse(mark, failure.into_loading());
+                return parts.refuse(mark, parts.stalled(failure));
             }
         }
         parts.fail(mark, failure);
