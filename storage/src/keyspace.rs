@@ -40,6 +40,7 @@ pub(crate) mod subject;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transaction;
+mod unsynced;
 pub(crate) mod update_lock;
 pub(crate) mod write;
 
@@ -53,6 +54,7 @@ use self::notices::HandleId;
 use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
 use self::transaction::turns::Turns;
+use self::unsynced::UnsyncedWrites;
 use self::update_lock::UpdateLock;
 use crate::base::error::StorageError;
 use crate::base::event;
@@ -143,6 +145,8 @@ struct Shared {
     log: Option<Arc<GroupCommit>>,
     /// Writes tracked for the conflict checks of open transactions.
     recent: Arc<RecentWrites>,
+    /// Writes that readers do not see yet.
+    unsynced: UnsyncedWrites,
     /// The transactions that writers wait for.
     turns: Turns,
     /// How far writers are ahead of flushes and compactions.
@@ -193,6 +197,7 @@ impl Keyspace {
                 control,
                 log,
                 recent: Arc::default(),
+                unsynced: UnsyncedWrites::default(),
                 turns: Turns::default(),
                 throttle: Throttle::default(),
                 large_batch_throttle: Throttle::default(),
@@ -229,8 +234,18 @@ impl Keyspace {
         self.shared.log.as_ref()
     }
 
-    /// The newest state.
+    /// The newest state, without the writes that still wait for their sync.
     pub fn view(&self) -> ReadView {
+        let newest = self.newest_view();
+        // After the view: a write that it has is hidden by now, or shown already.
+        match &self.shared.log {
+            Some(log) if self.shared.unsynced.has_any() => self.view_through(|| log.shown()),
+            _ => newest,
+        }
+    }
+
+    #[inline]
+    fn newest_view(&self) -> ReadView {
         let sources = self.sources();
         // Load the sources first: their active memtable has the newest number they fully cover.
         let sequence = sources.active().published();

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-/// How durable a write to a logged keyspace is when it returns. Readers may see it earlier.
+/// How durable a write to a logged keyspace is when it returns.
+///
+/// Readers see a write of `Always` only after its sync, unless a later write of a lower level
+/// has returned.
 ///
 /// | | the process is killed | the power fails |
 /// |---|---|---|

@@ -28,6 +28,7 @@ use crate::base::error::StorageError;
 use crate::entries::batch::tight;
 use crate::entries::key_range::Bounds;
 use crate::keyspace::read_view::ReadView;
+use crate::keyspace::unsynced::UnsyncedReads;
 use crate::keyspace::{Keyspace, Logged, WriteTracking, write};
 use crate::log::wal::group_commit::GroupCommit;
 
@@ -48,6 +49,7 @@ pub struct Transaction {
     isolation: Isolation,
     /// Sorted by keyspace name.
     parts: Vec<Part>,
+    unsynced: UnsyncedReads,
 }
 
 struct Part {
@@ -74,7 +76,7 @@ impl Transaction {
         isolation: Isolation,
         keyspaces: &[&Keyspace],
     ) -> Result<Self, StorageError> {
-        let begun = write::begin(&log, keyspaces)?;
+        let (begun, unsynced) = write::begin(&log, keyspaces)?;
         let part = |(keyspace, view, tracking)| Part {
             keyspace,
             view,
@@ -86,6 +88,7 @@ impl Transaction {
             log,
             isolation,
             parts: begun.into_iter().map(part).collect(),
+            unsynced,
         })
     }
 
@@ -151,9 +154,13 @@ impl Transaction {
     /// # Errors
     /// [`StorageError::Conflict`]: a conflicting write came first; nothing was written, and the
     /// transaction may be retried. Otherwise as for [`Keyspace::write_with`].
-    pub fn commit(self, options: WriteOptions) -> Result<Logged, StorageError> {
+    pub fn commit(mut self, options: WriteOptions) -> Result<Logged, StorageError> {
         let (mut parts, mut checks) = (Vec::new(), Vec::new());
         let writes = self.parts.iter().any(|part| !part.writes.is_empty());
+        if writes {
+            self.unsynced.disregard();
+        }
+        self.unsynced.wait()?;
         for part in self.parts {
             let mut reads = part.reads.unwrap_or_default();
             let batch = Arc::unwrap_or_clone(part.writes).into_batch(&mut reads);
@@ -224,6 +231,7 @@ impl Keyspace {
             let mut transaction = Transaction::new(Arc::clone(log), Isolation::Snapshot, &[self])?;
             let found = transaction.get(self, key)?;
             if found.as_deref() != expected {
+                transaction.unsynced.wait()?;
                 return Ok(Swap::Differs(found));
             }
             let key = Bytes::copy_from_slice(key);

@@ -11,9 +11,10 @@ pub(super) mod written;
 
 use std::sync::Arc;
 
+use super::unsynced::UnsyncedReads;
 use super::{Keyspace, Logged, Sources, WriteTracking, Written};
 use crate::base::codec::long;
-use crate::base::durability::WriteOptions;
+use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::StorageError;
 use crate::base::ids::Lsn;
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
@@ -124,6 +125,15 @@ impl<'a> WriteGuard<'a> {
         }
     }
 
+    /// Like `insert`, for a batch whose record is from `start` to `end`.
+    #[inline]
+    fn insert_logged(&self, batch: &impl Operations, (start, end): (Lsn, Lsn), level: Durability) {
+        if level == Durability::Always {
+            self.keyspace.shared.unsynced.hide(end, &self.sources);
+        }
+        self.insert(batch, Some(start));
+    }
+
     /// Releases the writer lock.
     #[inline]
     fn end(self) -> Written {
@@ -199,13 +209,27 @@ impl Keyspace {
         check_space(log, &[batch], || self.reusable_bytes())?;
         let mut guard = WriteGuard::lock(self, seen, batch)?;
         // The log comes first: a batch that it refuses must not become visible.
-        let end = log.submit_one(&guard.part(batch), options.durability, |start| {
-            guard.insert(batch, Some(start));
+        let end = log.submit_one(&guard.part(batch), options.durability, |record| {
+            guard.insert_logged(batch, record, options.durability);
             // Any wait comes after the lock is released, so that concurrent writers share a sync.
             guard.writer = None;
         })?;
-        log.reach(end, options.durability)?;
+        let reached = log.reach(end, options.durability);
+        if self.shared.unsynced.has_any() {
+            self.show(log, end, &reached);
+        }
+        reached?;
         Ok((guard.end(), end))
+    }
+
+    /// Lets readers see the write up to `end`, which is about to return `result`.
+    #[inline(never)]
+    fn show(&self, log: &GroupCommit, end: Lsn, result: &Result<(), StorageError>) {
+        // After these errors the write is still logged. After the others it may be lost.
+        if let Ok(()) | Err(StorageError::DiskFull { .. } | StorageError::Io(_)) = result {
+            log.show_through(end);
+        }
+        self.shared.unsynced.forget_through(log.shown());
     }
 
     /// Names groups of keys that are scanned together, such as the rows of one list. A scan sorts
@@ -307,33 +331,39 @@ pub(crate) fn write_atomically(
         .map(|(guard, part)| guard.part(*part));
     let (start, end) = log.submit(&placed.collect::<Vec<_>>())?;
     for (guard, part) in guards.iter().zip(batches) {
-        guard.insert(part, Some(start));
+        guard.insert_logged(part, (start, end), options.durability);
     }
     drop((guards, held));
     logged.end = end;
-    log.reach(end, options.durability)?;
-    Ok(logged)
+    let reached = log.reach(end, options.durability);
+    for (keyspace, _) in &*parts {
+        if keyspace.shared.unsynced.has_any() {
+            keyspace.show(log, end, &reached);
+        }
+    }
+    reached.map(|()| logged)
 }
 
 /// A keyspace, a view of it, and the guard that tracks later writes.
 type TrackedView = (Keyspace, ReadView, WriteTracking);
 
-/// Begins a transaction: returns consistent views of all keyspaces, sorted by name.
+/// Begins a transaction: returns consistent views of all keyspaces, sorted by name. They include
+/// the writes that wait for a sync, so that the commit can share it.
 pub(crate) fn begin(
     log: &Arc<GroupCommit>,
     keyspaces: &[&Keyspace],
-) -> Result<Vec<TrackedView>, StorageError> {
+) -> Result<(Vec<TrackedView>, UnsyncedReads), StorageError> {
     let in_order = in_order(keyspaces);
     for keyspace in &in_order {
         keyspace.check_log(log)?;
     }
     let writers = lock_writers(&in_order);
     let begun = in_order.iter().map(|keyspace| {
-        let view = keyspace.view();
+        let view = keyspace.newest_view();
         let tracking = keyspace.shared.recent.begin(view.sequence());
         ((*keyspace).clone(), view, tracking)
     });
-    let begun = begun.collect();
+    let begun = (begun.collect(), UnsyncedReads::of(log, &in_order));
     drop(writers);
     Ok(begun)
 }
@@ -342,7 +372,18 @@ pub(crate) fn begin(
 pub(crate) fn views(keyspaces: &[&Keyspace]) -> Vec<ReadView> {
     let in_order = in_order(keyspaces);
     let writers = lock_writers(&in_order);
-    let views = keyspaces.iter().map(|keyspace| keyspace.view()).collect();
+    // One position for each log, because a sync may end meanwhile.
+    let mut positions: Vec<(&Arc<GroupCommit>, Lsn)> = Vec::new();
+    let views = keyspaces.iter().map(|keyspace| {
+        let Some(log) = keyspace.log() else {
+            return keyspace.newest_view();
+        };
+        let known = positions.iter().find(|(own, _)| Arc::ptr_eq(own, log));
+        let shown = known.map_or_else(|| log.shown(), |(_, shown)| *shown);
+        positions.push((log, shown));
+        keyspace.view_through(|| shown)
+    });
+    let views = views.collect();
     drop(writers);
     views
 }

@@ -195,6 +195,68 @@ fn writes_that_wait_for_no_sync_go_on_while_one_hangs() {
 }
 
 #[test]
+fn a_write_is_hidden_from_other_threads_until_its_sync_ends() {
+    let hanging = HangingDisk::new();
+    let (database, first) = (hanging.database.clone(), hanging.keyspace.clone());
+    let second = database.keyspace("second").unwrap();
+    put(&first, "earlier", Durability::Always).unwrap();
+    let (both, own) = ([first.clone(), second.clone()], database.clone());
+    hanging.hang(Call::Sync, ".wal", move |_| {
+        let mut batch = own.batch();
+        for keyspace in &both {
+            batch.insert(keyspace, "new", "");
+        }
+        // It fails if the test ends first.
+        let _ = own.write(batch, WriteOptions::default());
+    });
+    let seen = || {
+        let views = database.views(&[&first, &second]);
+        let in_views = views.iter().map(|view| view.contains_key("new").unwrap());
+        let alone = [&first, &second].map(|own| own.contains_key("new").unwrap());
+        in_views.chain(alone).collect::<Vec<_>>()
+    };
+    assert_eq!(seen(), [false; 4]);
+    assert!(first.contains_key("earlier").unwrap());
+    assert_eq!(second.iter().count(), 0);
+
+    // A transaction reads the write, and so ends only when that is durable.
+    let (sender, has_read) = channel();
+    let (reader, own) = (second.clone(), database.clone());
+    let reading = blocking(&*hanging.executor, move || {
+        let mut transaction = own.begin(Isolation::Snapshot, &[&reader]).unwrap();
+        sender
+            .send(transaction.get(&reader, b"new").unwrap())
+            .unwrap();
+        drop(transaction);
+        sender.send(reader.get("new").unwrap()).unwrap();
+    });
+    assert!(has_read.recv_timeout(TIMEOUT).unwrap().is_some());
+    assert_eq!(seen(), [false; 4]);
+    // The compaction and the sync.
+    for _ in 0..2 {
+        hanging.release.send(()).unwrap();
+    }
+    assert!(has_read.recv_timeout(TIMEOUT).unwrap().is_some());
+    assert_eq!(seen(), [true; 4]);
+    drop(reading);
+}
+
+#[test]
+fn a_write_without_a_sync_shows_itself_and_all_earlier_ones() {
+    let hanging = HangingDisk::new();
+    put(&hanging.keyspace, "first", Durability::Always).unwrap();
+    hanging.hang(Call::Sync, ".wal", |keyspace| {
+        // It fails if the database is closed before the disk resumes.
+        let _ = put(keyspace, "synced", Durability::Always);
+    });
+    assert!(!hanging.keyspace.contains_key("synced").unwrap());
+    hanging.call_meanwhile(|keyspace| put(keyspace, "written", Durability::Os));
+    for key in ["synced", "written"] {
+        assert!(hanging.keyspace.contains_key(key).unwrap(), "{key}");
+    }
+}
+
+#[test]
 fn a_keyspace_is_flushed_while_the_flush_of_another_hangs() {
     let hanging = HangingDisk::new();
     let hash = hanging

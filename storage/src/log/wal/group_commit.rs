@@ -19,6 +19,7 @@ use crate::base::durability::Durability;
 use crate::base::error::StorageError;
 use crate::base::guarded_clock::GuardedClock;
 use crate::base::ids::Lsn;
+use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::disk::disk_space::DiskSpace;
 use crate::entries::batch::Operations;
 use crate::log::Durable;
@@ -42,6 +43,8 @@ pub(crate) struct GroupCommit {
     clock: Arc<dyn Clock>,
     time: Arc<GuardedClock>,
     space: Arc<DiskSpace>,
+    /// See [`Self::show_through`].
+    shown_unsynced: AtomicU64,
 }
 
 impl GroupCommit {
@@ -58,6 +61,7 @@ impl GroupCommit {
             clock,
             time,
             space,
+            shown_unsynced: AtomicU64::new(0),
         }
     }
 
@@ -68,6 +72,17 @@ impl GroupCommit {
 
     pub(crate) fn wal(&self) -> &Wal {
         &self.wal
+    }
+
+    /// Readers see the records up to here, also if their writers wait for a sync.
+    pub(crate) fn shown(&self) -> Lsn {
+        let unsynced = Lsn(self.shown_unsynced.load(Ordering::Acquire));
+        self.wal.files.durable().max(unsynced)
+    }
+
+    /// Shows a write that returns without a sync, and so all earlier ones.
+    pub(crate) fn show_through(&self, end: Lsn) {
+        self.shown_unsynced.fetch_max(end.0, Ordering::AcqRel);
     }
 
     /// Deletes the files that nothing needs any more.
@@ -136,13 +151,13 @@ impl GroupCommit {
     }
 
     /// Like `submit` for one keyspace, and returns the end. Once the log has accepted the batch,
-    /// `publish` gets its start, and must release the caller's lock: the log may then wait for the disk.
+    /// `publish` gets its start and end, and must release the caller's lock: the log may then wait for the disk.
     #[inline]
     pub(crate) fn submit_one(
         &self,
         part: &BatchPart<'_, impl Operations>,
         durability: Durability,
-        mut publish: impl FnMut(Lsn),
+        mut publish: impl FnMut((Lsn, Lsn)),
     ) -> Result<Lsn, StorageError> {
         if matches!(durability, Durability::Os | Durability::Interval(_))
             && let Some(end) = self.writer.try_write_direct(part, &mut publish)
@@ -150,7 +165,7 @@ impl GroupCommit {
             return Ok(end);
         }
         let (start, end) = self.submit(std::slice::from_ref(part))?;
-        publish(start);
+        publish((start, end));
         Ok(end)
     }
 

@@ -6,6 +6,7 @@
 //! a real loss by the sequence numbers of the keyspaces.
 
 use std::io;
+use std::io::ErrorKind::{InvalidInput, ReadOnlyFilesystem};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -65,6 +66,8 @@ struct TailFile {
     end: u64,
     /// Why the last read stopped; `None` at the seal.
     fault: Option<&'static str>,
+    /// Whether records were passed on since the last sync.
+    needs_sync: bool,
     pieces: Pieces,
 }
 
@@ -252,6 +255,7 @@ impl WalTail {
             resume,
             end: resume.offset,
             fault: Some("the file was not read"),
+            needs_sync: false,
             pieces: Pieces::default(),
         })
     }
@@ -276,8 +280,22 @@ impl Search {
 }
 
 impl TailFile {
-    /// Passes on the records up to the seal or the first frame that is not intact.
+    /// Passes on the new records and syncs them, so that a power cut takes none back.
     fn read(&mut self, receiver: Receiver<'_>) -> Result<(), OpenError> {
+        self.read_frames(receiver)?;
+        if self.needs_sync {
+            match self.file.sync_data() {
+                // Nothing is unwritten on read-only media, which report one of these two.
+                Err(error) if matches!(error.kind(), ReadOnlyFilesystem | InvalidInput) => {}
+                synced => synced.map_err(OpenError::io("sync", &self.path))?,
+            }
+            self.needs_sync = false;
+        }
+        Ok(())
+    }
+
+    /// Passes on the records up to the seal or the first frame that is not intact.
+    fn read_frames(&mut self, receiver: Receiver<'_>) -> Result<(), OpenError> {
         if self.fault.is_none() {
             return Ok(());
         }
@@ -293,6 +311,7 @@ impl TailFile {
                 Frame::Data => {
                     self.decode(&scanner)?.into_iter().for_each(&mut *receiver);
                     self.resume = scanner.boundary();
+                    self.needs_sync = true;
                 }
                 Frame::Sealed => {
                     self.fault = None;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::writer::{Writer, dump, key};
-use super::{assert_newest, follow, follow_on, large_files};
+use super::{EROFS, assert_newest, follow, follow_on, large_files};
 use crate::database::tests::stage::{Stage, directory};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::keyspace::read_view::outdated::explain;
@@ -215,7 +215,10 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     let mut writer = Writer::with(faults.clone(), large_files());
     writer.write(Durability::Always);
     writer.write(Durability::Os);
-    let mut reader = follow(disk.clone());
+    // A reader that cannot sync has no proof of what it sees.
+    let read_only = FaultFs::over(disk.clone());
+    read_only.fail_always(FaultOperation::Sync, "*", EROFS);
+    let mut reader = follow(read_only);
     let seen = dump(&reader).unwrap();
     assert_eq!(seen.len(), 4);
     // The sync at the close fails, and the second batch leaves the page cache.
@@ -231,6 +234,19 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     }
     assert_eq!(dump(&reader).unwrap(), seen);
     assert_eq!(dump(&follow(disk)).unwrap().len(), 2);
+}
+
+#[test]
+fn a_power_cut_takes_back_nothing_that_a_reader_has_seen() {
+    let disk = MemFs::new();
+    let writer = Writer::with(disk.clone(), large_files());
+    writer.write(Durability::Always);
+    let mut reader = follow(disk.clone());
+    writer.write(Durability::Os);
+    assert!(reader.refresh().unwrap());
+    // The first outcome loses all that was not synced.
+    let after = disk.crash_before(u64::MAX, &mut crate::testing::EveryCrash::new());
+    assert_eq!(dump(&follow(after)).unwrap(), dump(&reader).unwrap());
 }
 
 #[test]

@@ -56,18 +56,18 @@ impl SharedWriter {
         }
     }
 
-    /// A [direct](super::direct) write of `part`. `publish` gets the start of its record, before it
+    /// A [direct](super::direct) write of `part`. `publish` gets the start and end of its record, before it
     /// is written. Returns the end, or `None` if nothing was done. A wait for that end finds a failure.
     #[inline]
     pub(in crate::log::wal) fn try_write_direct(
         &self,
         part: &BatchPart<'_, impl Operations>,
-        publish: impl FnOnce(Lsn),
+        publish: impl FnOnce((Lsn, Lsn)),
     ) -> Option<Lsn> {
         let mut writer = try_lock(&self.writer)?;
         let reserved = writer.reserve(part);
         let written = reserved.map_or(Ok(()), |reserved| {
-            publish(reserved.record().0);
+            publish(reserved.record());
             writer.write_reserved(reserved)
         });
         if let Err(outcome) = written {
