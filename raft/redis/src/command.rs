@@ -42,6 +42,8 @@ pub(crate) struct Extras {
     pub(crate) compares_revision: Option<fn(&[Bytes]) -> bool>,
     /// Whether a call has an option that needs [`crate::COSTS_FEATURES`].
     pub(crate) has_option_of_19: Option<fn(&[Bytes]) -> bool>,
+    /// Whether a call has an option that needs [`crate::MIGRATION_FEATURES`].
+    pub(crate) has_option_of_23: Option<fn(&[Bytes]) -> bool>,
     /// The keys that a call reads, all of which need read access.
     pub(crate) covered_range: Option<CoveredRange>,
     /// What scripts run in the place of a node's command. It is part of the log format.
@@ -87,6 +89,7 @@ impl Extras {
         has_option_of_0_3: None,
         compares_revision: None,
         has_option_of_19: None,
+        has_option_of_23: None,
         covered_range: None,
         in_script: None,
         declares_no_writes: None,
@@ -129,6 +132,8 @@ pub enum Property {
     NewInScriptsIn0_3,
     /// Apply and scripts know it only from [`crate::OWN_COMMANDS_FEATURES`] on.
     NewInVersion13,
+    /// Apply and scripts know it only from [`crate::MIGRATION_FEATURES`] on.
+    NewInVersion23,
     /// A transaction refuses it, because it would not see the transaction's state.
     OutsideTransactions,
     /// Its reply shows the table itself, which may differ between the versions of replicas.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::arguments::is;
 use crate::route::NodeCommand::{AllNodes, Client, Connection};
 use crate::route::{AllNodesCommand, ClientCommand, ConnectionCommand, DirectCommand};
 use crate::table::{commands, help};
@@ -17,6 +18,8 @@ commands! {
         "Manages connections.";
     "client|caching" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Caching)), "6.0.0"
         "Chooses whether the next command's keys are tracked.";
+    "client|capa" -3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Capabilities)), "8.0.0"
+        "Names what the client can do, which CLIENT LIST shows.";
     "client|getname" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::GetName)), "2.6.9"
         "Returns the name of the connection.";
     "client|getredir" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::GetRedirect)), "6.0.0"
@@ -26,9 +29,9 @@ commands! {
     "client|info" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Info)), "6.2.0"
         "Describes the connection.";
     "client|kill" -3 [Admin NoScript Loading; AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientKill)), "2.4.0"
-        "Closes connections, on any node.";
+        "Closes connections, on any node." { has_option_of_23: kills_by_new_filter };
     "client|list" -2 [Admin NoScript Loading; KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientList)), "2.4.0"
-        "Describes the connections of all nodes.";
+        "Describes the connections of all nodes." { has_option_of_23: lists_by_new_filter };
     "client|no-evict" 3 [Admin NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoEvict)), "7.0.0"
         "Sets a flag that CLIENT LIST shows.";
     "client|no-touch" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoTouch)), "7.2.0"
@@ -80,6 +83,26 @@ pub(crate) mod transactions {
             "Forgets the watched keys.";
         "watch" -2 [NoScript Fast; NeverTouches] Range(1, -1, 1): Read, Node(Transaction(TransactionCommand::Watch)), "2.2.0"
             "Makes the next EXEC depend on keys staying unchanged.";
+    }
+}
+
+/// Whether a CLIENT KILL has more than the filters of Redis. An older node would refuse it, after
+/// the others have closed their connections.
+fn kills_by_new_filter(arguments: &[Bytes]) -> bool {
+    const NAMES: [&str; 7] = ["id", "type", "addr", "laddr", "user", "maxage", "skipme"];
+    let is_old = |filter: &[Bytes]| {
+        matches!(filter, [name, value]
+            if NAMES.iter().any(|old| is(name, old)) && !(is(name, "type") && is(value, "primary")))
+    };
+    arguments.len() > 3 && !arguments[2..].chunks(2).all(is_old)
+}
+
+/// Like `kills_by_new_filter`, for CLIENT LIST.
+fn lists_by_new_filter(arguments: &[Bytes]) -> bool {
+    match &arguments[2..] {
+        [] | [_] => false,
+        [name, value] if is(name, "type") => is(value, "primary"),
+        [name, ids @ ..] => !is(name, "id") || ids.iter().any(|id| arguments::integer(id).is_err()),
     }
 }
 

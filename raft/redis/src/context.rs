@@ -10,7 +10,6 @@ mod read;
 mod records;
 mod rows;
 
-use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
 use bytes::{Bytes, BytesMut};
@@ -22,10 +21,9 @@ use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
 use crate::command::Command;
 use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
-use crate::table::{self, Flag, Handler, Spec};
+use crate::table::{Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES, Overlay, Reply,
-    Request, Result, Store,
+    Class, Deadline, Error, Event, MIGRATION_FEATURES, Overlay, Reply, Request, Result, Store,
 };
 
 use budget::Budget;
@@ -176,13 +174,13 @@ impl<'a> Context<'a> {
         self.features >= features
     }
 
-    /// Whether the feature version is too low for this command, which must then look unknown.
-    pub(crate) fn lacks_command(&self, command: &[Bytes]) -> bool {
-        !self.has_features(OWN_COMMANDS_FEATURES)
-            && command
-                .first()
-                .and_then(|name| table::find(name))
-                .is_some_and(|spec| !self.has_features(spec.first_features()))
+    /// Fails as for an unknown command, if the feature version is too low for this one.
+    #[inline]
+    pub(crate) fn check_known(&self, command: &[Bytes]) -> Result<()> {
+        if self.has_features(MIGRATION_FEATURES) {
+            return Ok(());
+        }
+        Command::unknown_at(command, self.features).map_or(Ok(()), Err)
     }
 
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and
@@ -245,7 +243,7 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Runs one command whose arity was checked by [`table::resolve`].
+    /// Runs one command whose arity was checked by [`crate::table::resolve`].
     pub(crate) fn call(&mut self, spec: &Spec, arguments: &[Bytes]) -> Result<Reply> {
         let work = |argument: &Bytes| ROW_WORK + argument.len() as u64;
         self.charge(arguments.iter().map(work).sum())?;
@@ -405,7 +403,7 @@ impl<'a> Context<'a> {
     fn run_request(&mut self, request: &Request) -> Result<Reply> {
         if let Some(rights) = self.rights {
             let mut steps = CHECK_STEPS_MAX;
-            let known = self.without_lacking_commands(request);
+            let known = self.request_to_check(request);
             let checked = rights.check_request_within(self.database, &known, &mut steps);
             self.charge(CHECK_STEPS_MAX - steps)?;
             if let Err(missing) = checked {
@@ -469,20 +467,8 @@ impl<'a> Context<'a> {
     }
 
     fn resolve(&self, command: &[Bytes]) -> Result<&'static Spec> {
-        if self.lacks_command(command) {
-            return Err(table::unknown(command));
-        }
+        self.check_known(command)?;
         Command::resolve_any(command).map(|command| &command.spec)
-    }
-
-    /// An unknown command needs no rights.
-    fn without_lacking_commands<'r>(&self, request: &'r Request) -> Cow<'r, Request> {
-        let mut known = self.request_to_check(request);
-        let is_known = |command: &Vec<Bytes>| !self.lacks_command(command);
-        if !request.commands.iter().all(is_known) {
-            known.to_mut().commands.retain(is_known);
-        }
-        known
     }
 
     fn abort(&mut self, text: Bytes) -> Reply {

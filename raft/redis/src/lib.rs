@@ -99,6 +99,7 @@ pub use scan_cache::ScanCache;
 pub use script::{declares_no_writes, reply_if_in_effect, script_name};
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
+pub use types::hash::has_field_deadlines;
 pub use types::hyperloglog::hyperloglog_registers;
 pub use types::stream::image::{ConsumerImage, GroupImage, PendingImage, StreamId, StreamImage};
 

@@ -135,6 +135,7 @@ pub enum AllNodesCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientCommand {
     Caching,
+    Capabilities,
     GetName,
     GetRedirect,
     Id,

@@ -83,6 +83,8 @@ commands! {
         "Returns NOTBUSY, because the step limit ends a long script.";
     "script|load" 3 [NoScript MayWrite] NoKey, ViewThenLog => load, "2.6.0"
         "Stores a script until SCRIPT FLUSH, and returns its SHA-1.";
+    "script|show" 3 [NoScript; NewInVersion23] NoKey, View => show, "8.0.0"
+        "Returns the source of a stored script.";
 }
 
 /// Whether the command is SCRIPT, or calls a script or function with the flag `no-writes`.
@@ -135,6 +137,14 @@ fn exists(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         None => Ok(Reply::Integer(0)),
     });
     Reply::try_array(replies)
+}
+
+fn show(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let source = Digest::parse(&arguments[2]).map(|digest| sources::source(context, digest));
+    let source = source.transpose()?.flatten();
+    source
+        .map(Reply::Bulk)
+        .ok_or(Error::of("NOSCRIPT No matching script."))
 }
 
 fn flush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

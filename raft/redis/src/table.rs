@@ -16,9 +16,9 @@ use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    COSTS_FEATURES, Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result,
-    acl, cluster, connection, eviction, keys, own, pubsub, rdb, script, sentinel, server, sort,
-    types,
+    COSTS_FEATURES, Context, Error, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES,
+    RELEASE_0_3_FEATURES, Reply, Result, acl, cluster, connection, eviction, keys, own, pubsub,
+    rdb, script, sentinel, server, sort, types,
 };
 
 pub(crate) use rows::commands;
@@ -157,6 +157,7 @@ impl Spec {
     /// The feature version from which apply knows its name; 0 for a command of release 0.2.0.
     pub(crate) fn first_features(&self) -> u32 {
         match self.command() {
+            command if command.is(Property::NewInVersion23) => MIGRATION_FEATURES,
             command if command.is(Property::NewInVersion13) => OWN_COMMANDS_FEATURES,
             command if command.is(Property::NewIn0_3) => RELEASE_0_3_FEATURES,
             _ => 0,
@@ -166,6 +167,15 @@ impl Spec {
     /// The feature version from which apply knows the command with these options; 0 if release
     /// 0.2.0 does. The arity was checked.
     pub fn needed_features(&self, arguments: &[Bytes]) -> u32 {
+        if let Some((wrapped, arguments)) = self.command().wrapped(arguments) {
+            return wrapped
+                .needed_features(arguments)
+                .max(self.first_features());
+        }
+        let has_option = self.command().extras.has_option_of_23;
+        if has_option.is_some_and(|has_option| has_option(arguments)) {
+            return MIGRATION_FEATURES;
+        }
         let has_option = self.command().extras.has_option_of_19;
         if has_option.is_some_and(|has_option| has_option(arguments)) {
             return COSTS_FEATURES;
@@ -280,20 +290,40 @@ impl Command {
             .filter(|command| !command.is_subcommand)
             .ok_or_else(|| unknown(arguments))?;
         if let (Handler::Container, Some(child)) = (command.handler, arguments.get(1)) {
-            let parent = command.name;
-            command = Self::find(&[parent.as_bytes(), b"|", child].concat()).ok_or_else(|| {
-                Error::new(format!(
-                    "ERR unknown subcommand '{}'. Try {} HELP.",
-                    shown(child),
-                    parent.to_uppercase()
-                ))
-            })?;
+            command = command
+                .child(child)
+                .ok_or_else(|| command.unknown_child(child))?;
         }
         if command.takes(arguments.len()) {
             Ok(command)
         } else {
             Err(Error::arity(command.name))
         }
+    }
+
+    /// The error of a binary whose table ends at feature version `features`, if it lacks this command
+    /// or subcommand.
+    pub(crate) fn unknown_at(arguments: &[Bytes], features: u32) -> Option<Error> {
+        let command = Self::find(arguments.first()?)?;
+        if features < command.first_features() {
+            return Some(unknown(arguments));
+        }
+        let name = arguments
+            .get(1)
+            .filter(|_| matches!(command.handler, Handler::Container))?;
+        (features < command.child(name)?.first_features()).then(|| command.unknown_child(name))
+    }
+
+    fn child(&self, name: &[u8]) -> Option<&'static Self> {
+        Self::find(&[self.name.as_bytes(), b"|", name].concat())
+    }
+
+    fn unknown_child(&self, name: &[u8]) -> Error {
+        Error::new(format!(
+            "ERR unknown subcommand '{}'. Try {} HELP.",
+            shown(name),
+            self.name.to_uppercase()
+        ))
     }
 }
 

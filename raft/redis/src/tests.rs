@@ -10,6 +10,7 @@ mod pages;
 mod release_0_3;
 mod sizes;
 mod slot_rule;
+mod version_23;
 mod work;
 
 use bytes::Bytes;
@@ -22,6 +23,9 @@ const WORK_MAX: u64 = 1 << 20;
 /// The commands and options that need feature version 9.
 const NEW_EXAMPLES: &str = include_str!("../testdata/examples_0_3.txt");
 
+/// The commands and options that need feature version 23.
+const EXAMPLES_23: &str = include_str!("../testdata/examples_commands_23.txt");
+
 /// The files of examples belong to the golden logs of earlier feature versions.
 const PRUNE_EXAMPLE: &str = r#"kelp.prune "\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00a" "\x02\xff""#;
 
@@ -29,7 +33,10 @@ const PRUNE_EXAMPLE: &str = r#"kelp.prune "\x02\x00\x00\x00\x00\x00\x00\x00\x00\
 fn examples() -> impl Iterator<Item = Vec<Bytes>> {
     let lines = include_str!("../testdata/examples.txt").lines();
     let own = include_str!("../testdata/examples_own.txt").lines();
-    let lines = lines.chain(NEW_EXAMPLES.lines()).chain(own);
+    let lines = lines
+        .chain(NEW_EXAMPLES.lines())
+        .chain(own)
+        .chain(EXAMPLES_23.lines());
     lines.chain([PRUNE_EXAMPLE]).map(split)
 }
 

@@ -16,6 +16,7 @@ pub const EXAMPLES: &str = concat!(
     include_str!("../../../raft/redis/testdata/examples.txt"),
     include_str!("../../../raft/redis/testdata/examples_segments.txt"),
     include_str!("../../../raft/redis/testdata/examples_19.txt"),
+    include_str!("../../../raft/redis/testdata/examples_commands_23.txt"),
 );
 
 /// A string in segments, a list that may get pages, and a group with its index by time.

@@ -240,7 +240,12 @@ fn are_alike(
 /// A command without an example runs without arguments, which its arity must allow.
 fn examples() -> Vec<Words> {
     let mut all = lines("testdata/differential/examples.txt");
-    for file in ["examples", "examples_0_3", "examples_own"] {
+    for file in [
+        "examples",
+        "examples_0_3",
+        "examples_own",
+        "examples_commands_23",
+    ] {
         all.extend(lines(&format!("../../raft/redis/testdata/{file}.txt")));
     }
     all.retain(|words| Command::resolve(words).is_ok());

@@ -12,9 +12,11 @@ const OPTION_MAX: usize = i32::MAX as usize;
 const SWITCH: &[&str] = &["off", "on"];
 pub(super) const OFF: usize = 0;
 const ON: usize = 1;
+/// A table whose metatable has this field is an array, also if it is empty.
+const ARRAY_MARK: &str = "__is_cjson_array";
 
 pub(super) const FUNCTIONS: Functions = &[
-    ("encode", encode),
+    ("encode", encode::<false>),
     ("decode", json_decode::decode),
     ("encode_sparse_array", |vm| {
         choice(vm, SWITCH, |options| &mut options.sparse_as_object)?;
@@ -47,6 +49,22 @@ pub(super) const FUNCTIONS: Functions = &[
     }),
 ];
 
+impl Vm<'_> {
+    /// Adds `cjson.decode_array_with_array_mt`, and makes `cjson.encode` follow its marks. It is for
+    /// the `extend` of [`crate::Lua::new`].
+    pub fn install_marked_json_arrays(&mut self) -> Result {
+        let Value::Table(json) = self.field(self.globals(), "cjson") else {
+            unreachable!("the libraries are installed first");
+        };
+        let metatable = self.table(Vec::new())?;
+        self.set_field(metatable, ARRAY_MARK, true.into())?;
+        let option = self.native(mark_arrays, &[Value::Table(metatable)])?;
+        self.set_field(json, "decode_array_with_array_mt", option)?;
+        let encode = self.native(encode::<true>, &[])?;
+        self.set_field(json, "encode", encode)
+    }
+}
+
 pub(crate) struct JsonOptions {
     sparse_as_object: usize,
     sparse_ratio: usize,
@@ -57,6 +75,9 @@ pub(crate) struct JsonOptions {
     keep_buffer: usize,
     encode_invalid: usize,
     pub(super) decode_invalid: usize,
+    marks_arrays: usize,
+    /// What decoded arrays get while `marks_arrays` is on.
+    pub(super) array_metatable: Option<Id>,
 }
 
 impl Default for JsonOptions {
@@ -71,6 +92,8 @@ impl Default for JsonOptions {
             keep_buffer: ON,
             encode_invalid: OFF,
             decode_invalid: ON,
+            marks_arrays: OFF,
+            array_metatable: None,
         }
     }
 }
@@ -108,6 +131,17 @@ fn choice(vm: &mut Vm<'_>, choices: &[&str], option: Selector) -> Result {
     }
 }
 
+/// Its state is the metatable.
+fn mark_arrays(vm: &mut Vm<'_>) -> Result {
+    choice(vm, SWITCH, |options| &mut options.marks_arrays)?;
+    let state = vm.state()[0];
+    vm.json.array_metatable = match state {
+        Value::Table(metatable) if vm.json.marks_arrays == ON => Some(metatable),
+        _ => None,
+    };
+    Ok(())
+}
+
 /// A table whose closing bracket is not yet written.
 struct Level {
     table: Id,
@@ -116,12 +150,12 @@ struct Level {
     cursor: usize,
 }
 
-fn encode(vm: &mut Vm<'_>) -> Result {
+fn encode<const FOLLOWS_MARKS: bool>(vm: &mut Vm<'_>) -> Result {
     vm.require(vm.arguments().len() == 1, 1, "expected 1 argument")?;
-    Output::push_result(vm, write_argument)
+    Output::push_result(vm, write_argument::<FOLLOWS_MARKS>)
 }
 
-fn write_argument(vm: &mut Vm<'_>, output: &mut Output) -> Result {
+fn write_argument<const FOLLOWS_MARKS: bool>(vm: &mut Vm<'_>, output: &mut Output) -> Result {
     let mut levels = Vec::new();
     let mut next = Some(vm.argument(1));
     loop {
@@ -132,7 +166,11 @@ fn write_argument(vm: &mut Vm<'_>, output: &mut Output) -> Result {
                     return Err(vm.error(format!("Cannot serialise, excessive nesting ({depth})")));
                 }
                 vm.heap.meter.admit(depth * LEVEL_BYTES)?;
-                let length = array_length(vm, table)?;
+                let mark = FOLLOWS_MARKS.then(|| vm.metamethod(Value::Table(table), ARRAY_MARK));
+                let length = match mark {
+                    None | Some(Value::Nil | Value::Boolean(false)) => array_length(vm, table)?,
+                    Some(_) => Some(vm.heap.tables[table].length()),
+                };
                 output.append(vm, if length.is_some() { b"[" } else { b"{" })?;
                 levels.push(Level {
                     table,

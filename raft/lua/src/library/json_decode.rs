@@ -69,6 +69,9 @@ impl Decoder<'_, '_> {
                     )));
                 }
                 let table = self.vm.table(Vec::new())?;
+                if let (b'[', Some(metatable)) = (bracket, self.vm.json.array_metatable) {
+                    self.vm.set_metatable(table, Some(metatable))?;
+                }
                 self.levels.push(Level {
                     table,
                     is_object: bracket == b'{',

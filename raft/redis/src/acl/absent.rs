@@ -7,9 +7,8 @@
 const NAMES: &str = "bgrewriteaof bgsave clusterscan commandlog debug failover hotkeys migrate psync \
     replconf replicaof restore-asking save sentinel sflush shutdown slaveof sync trimslots \
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim \
-    xcfgset xidmprecord \
-    client|capa client|import-source config|rewrite latency|graph memory|malloc-stats memory|purge \
-    module|load module|loadex module|unload script|show \
+    client|import-source config|rewrite latency|graph memory|malloc-stats memory|purge \
+    module|load module|loadex module|unload \
     @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk";
 
 const CLUSTER_SUBCOMMANDS: &str = "addslots addslotsrange bumpepoch cancelslotmigrations \

@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use super::Collection;
 use super::members::{HASH_END, hash_of};
-use crate::arguments::{integer, keyword, next};
+use crate::arguments::{integer, is, keyword, next};
 use crate::{
-    COSTS_FEATURES, Context, Error, Glob, Kind, PARTS_FEATURES, RELEASE_0_3_FEATURES, Reply,
-    Result, Row,
+    COSTS_FEATURES, Context, Error, Glob, Kind, MIGRATION_FEATURES, PARTS_FEATURES,
+    RELEASE_0_3_FEATURES, Reply, Result, Row,
 };
 
 /// The members that a page visits without COUNT, as in Redis.
@@ -53,6 +53,9 @@ pub(crate) fn scan(
             },
             b"match" => pattern = Some(next(&mut rest)?),
             b"novalues" if kind == Kind::Hash => has_values = false,
+            b"noscores" if kind == Kind::SortedSet && context.has_features(MIGRATION_FEATURES) => {
+                has_values = false;
+            }
             _ => return Err(Error::syntax()),
         }
     }
@@ -76,6 +79,12 @@ pub(crate) fn scan(
         }
     }
     Ok(reply(cursor, items))
+}
+
+/// Whether a ZSCAN has the option NOSCORES. Each other option has one value.
+pub(crate) fn omits_scores(arguments: &[Bytes]) -> bool {
+    let mut options = arguments[3..].iter().step_by(2);
+    options.any(|word| is(word, "noscores"))
 }
 
 /// Like `page`, for a sorted set of a few pages. It reads all members from the tree, because the rows

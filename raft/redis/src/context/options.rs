@@ -1,6 +1,6 @@
-//! Hides options from the checks of rights and slots, if the feature version lacks them.
+//! Hides commands and options from the checks of rights and slots, if the feature version lacks them.
 //!
-//! An older binary finds no keys behind an unknown option, and replies with a syntax error. A check
+//! An older binary finds no keys behind an unknown word, and replies with an error. A check
 //! of those keys could give another reply on this replica.
 
 use std::borrow::Cow;
@@ -8,12 +8,21 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::Context;
+use crate::command::Command;
 use crate::types::stream::without_claim_option;
-use crate::{COSTS_FEATURES, Request};
+use crate::{COSTS_FEATURES, MIGRATION_FEATURES, Request};
 
 impl Context<'_> {
     /// A command as the checks must see it.
     pub(crate) fn command_to_check<'c>(&self, command: &'c [Bytes]) -> Cow<'c, [Bytes]> {
+        if self.has_features(MIGRATION_FEATURES) {
+            return command.into();
+        }
+        if let Some(at) = self.unknown_name(command) {
+            let mut hidden = command.to_vec();
+            hidden[at] = Bytes::new();
+            return hidden.into();
+        }
         if self.has_features(COSTS_FEATURES) {
             return command.into();
         }
@@ -29,5 +38,16 @@ impl Context<'_> {
             }
         }
         checked
+    }
+
+    /// The position of the command, or of the one that it wraps, if the feature version lacks it.
+    fn unknown_name(&self, command: &[Bytes]) -> Option<usize> {
+        if self.check_known(command).is_err() {
+            return Some(0);
+        }
+        let (_, wrapped) = Command::find(command.first()?)?.wrapped(command)?;
+        self.check_known(wrapped)
+            .err()
+            .map(|_| command.len() - wrapped.len())
     }
 }

@@ -48,7 +48,7 @@ impl<'a> Context<'a> {
         (self.version, self.rights, self.output) = (call.version, call.rights, Some(output));
         // No client may call a subcommand by the name of its row.
         if (command.is_subcommand && arguments[0].contains(&b'|'))
-            || self.lacks_command(arguments)
+            || self.check_known(arguments).is_err()
             || (self.rights.is_some() && self.missing_right(command, arguments)?.is_some())
         {
             return Ok(None);

@@ -1,6 +1,9 @@
-//! The x87 80-bit floating-point numbers in which Redis computes INCRBYFLOAT and HINCRBYFLOAT.
+//! The x87 80-bit floating-point numbers in which Redis computes INCRBYFLOAT and the like.
 //!
 //! Each step is computed exactly with integers and then rounded to the nearest, ties to even.
+
+use std::cmp::Ordering;
+use std::ops::Neg;
 
 use bytes::Bytes;
 use num_bigint::{BigInt, BigUint, Sign};
@@ -22,13 +25,14 @@ const PLACES: u32 = 17;
 const CONVERSION_WORK: u64 = 256;
 const DIGIT_WORK: u64 = 32;
 
+const NOT_FINITE: Error = Error::of("ERR increment would produce NaN or Infinity");
+
 /// A number that is not NaN.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LongDouble {
     /// A mantissa and the power of two that multiplies it.
     Finite(BigInt, i64),
-    /// Of either sign.
-    Infinite,
+    Infinite(Sign),
 }
 
 impl LongDouble {
@@ -41,7 +45,7 @@ impl LongDouble {
         let text = text.to_ascii_lowercase();
         let (sign, text) = split_sign(&text);
         let (radix, text) = match text {
-            b"inf" | b"infinity" => return Ok(Some(Self::Infinite)),
+            b"inf" | b"infinity" => return Ok(Some(Self::Infinite(sign))),
             [b'0', b'x', rest @ ..] => (16, rest),
             _ => (10, text),
         };
@@ -77,22 +81,51 @@ impl LongDouble {
             }))
     }
 
-    /// The sum as `%.17Lf` prints it, without trailing zeros. An error reply if it is not finite.
-    pub(crate) fn sum_text(self, context: &Context<'_>, other: Self) -> Result<Bytes> {
-        const NOT_FINITE: Error = Error::of("ERR increment would produce NaN or Infinity");
-        let (Self::Finite(left, left_exponent), Self::Finite(right, right_exponent)) =
-            (self, other)
-        else {
+    /// The largest finite number.
+    pub(crate) fn largest() -> Self {
+        Self::Finite(u64::MAX.into(), EXPONENT_END - MANTISSA_BITS)
+    }
+
+    pub(crate) fn is_finite(&self) -> bool {
+        matches!(self, Self::Finite(..))
+    }
+
+    pub(crate) fn compare(&self, other: &Self) -> Ordering {
+        let side = |number: &Self| match number {
+            Self::Finite(..) => Sign::NoSign,
+            Self::Infinite(sign) => *sign,
+        };
+        match self.aligned(other) {
+            Some((left, right, _)) => left.cmp(&right),
+            None => side(self).cmp(&side(other)),
+        }
+    }
+
+    /// The rounded sum, if it is finite.
+    pub(crate) fn sum(&self, context: &Context<'_>, other: &Self) -> Result<Option<Self>> {
+        let Some((left, right, exponent)) = self.aligned(other) else {
+            return Ok(None);
+        };
+        let (sign, mantissa) = (left + right).into_parts();
+        context.charge(CONVERSION_WORK + mantissa.bits())?;
+        let signed =
+            |(mantissa, exponent)| Self::Finite(BigInt::from_biguint(sign, mantissa), exponent);
+        Ok(rounded(mantissa, exponent).map(signed))
+    }
+
+    /// The `text` of the `sum`.
+    pub(crate) fn sum_text(&self, context: &Context<'_>, other: &Self) -> Result<Bytes> {
+        self.sum(context, other)?.ok_or(NOT_FINITE)?.text(context)
+    }
+
+    /// As `%.17Lf` prints it, without trailing zeros. An error reply if it is not finite.
+    pub(crate) fn text(&self, context: &Context<'_>) -> Result<Bytes> {
+        let Self::Finite(mantissa, exponent) = self else {
             return Err(NOT_FINITE);
         };
-        let exponent = left_exponent.min(right_exponent);
-        let sum = (left << (left_exponent - exponent)) + (right << (right_exponent - exponent));
-        let (sign, mantissa) = sum.into_parts();
-        context.charge(CONVERSION_WORK + mantissa.bits())?;
-        let (mantissa, exponent) = rounded(mantissa, exponent).ok_or(NOT_FINITE)?;
-        let scaled = shifted_right(mantissa * 10_u64.pow(PLACES), -exponent);
+        let scaled = shifted_right(mantissa.magnitude() * 10_u64.pow(PLACES), -exponent);
         context.charge(DIGIT_WORK * scaled.bits() / 3)?;
-        let sign = if sign == Sign::Minus && scaled != BigUint::ZERO {
+        let sign = if mantissa.sign() == Sign::Minus && scaled != BigUint::ZERO {
             "-"
         } else {
             ""
@@ -101,6 +134,32 @@ impl LongDouble {
         text.insert(text.len() - PLACES as usize, '.');
         text.truncate(text.trim_end_matches('0').trim_end_matches('.').len());
         Ok(text.into())
+    }
+
+    /// The mantissas of two finite numbers for a common exponent, and that exponent.
+    fn aligned(&self, other: &Self) -> Option<(BigInt, BigInt, i64)> {
+        let (Self::Finite(left, left_exponent), Self::Finite(right, right_exponent)) =
+            (self, other)
+        else {
+            return None;
+        };
+        let exponent = *left_exponent.min(right_exponent);
+        Some((
+            left << (left_exponent - exponent),
+            right << (right_exponent - exponent),
+            exponent,
+        ))
+    }
+}
+
+impl Neg for LongDouble {
+    type Output = Self;
+
+    fn neg(self) -> Self {
+        match self {
+            Self::Finite(mantissa, exponent) => Self::Finite(-mantissa, exponent),
+            Self::Infinite(sign) => Self::Infinite(-sign),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::command::{Command, Property};
 use crate::context::caught;
 use crate::layout::{Global, join};
 use crate::route::Route;
-use crate::table::{self, Flag, Handler};
+use crate::table::{Flag, Handler};
 use crate::types::stream::has_block_option;
 use crate::{Context, Direction, Error, Reply, Result, Span, Store};
 
@@ -65,9 +65,7 @@ pub(super) fn keys(arguments: &[Bytes]) -> Vec<usize> {
 }
 
 pub(super) fn execute(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    if context.lacks_command(&arguments[WRAPPED..]) {
-        return Err(table::unknown(&arguments[WRAPPED..]));
-    }
+    context.check_known(&arguments[WRAPPED..])?;
     let (command, wrapped) = wrapped(arguments)?;
     let (user, database) = (context.user_id.to_be_bytes(), [context.database]);
     let key = |period: u64| {

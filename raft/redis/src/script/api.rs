@@ -1,4 +1,4 @@
-//! The `redis` library, and the global variables of scripts, functions and libraries.
+//! The library `redis` or `server`, and the global variables of scripts, functions and libraries.
 
 use std::cell::{Cell, RefCell};
 
@@ -15,7 +15,7 @@ use crate::context::caught;
 use crate::route::{DirectCommand, Route};
 use crate::table::Flag;
 use crate::types::stream::has_block_option;
-use crate::{Context, EXACT_FEATURES, Error, Reply, Result};
+use crate::{Context, EXACT_FEATURES, Error, MIGRATION_FEATURES, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
@@ -25,6 +25,8 @@ const DIGITS_STEPS: usize = 40;
 /// Whole numbers up to this are formatted as integers, which is fast.
 const INTEGER_MAX: f64 = 1e18;
 pub(super) const VERSION: (&str, i64) = ("7.4.0", 0x07_04_00);
+/// The version of Valkey whose commands scripts can call.
+const VALKEY_VERSION: (&str, i64) = ("9.1.0", 0x09_01_00);
 
 type HostFunction = fn(&ScriptHost<'_, '_>, &mut Vm<'_>) -> lua::Result;
 
@@ -65,6 +67,25 @@ const CONSTANTS: &[(&str, i64)] = &[
     ("REDIS_VERSION_NUM", VERSION.1),
 ];
 
+/// The names that Lua code sees. One more name can change the steps of a lookup and the result of
+/// `tostring`, so each edition has its own interpreter and checkpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Edition {
+    Redis7,
+    /// Adds `server` with the constants of Valkey, and the marked arrays of `cjson`.
+    Redis8AndValkey,
+}
+
+impl Edition {
+    pub(super) fn of(context: &Context<'_>) -> Self {
+        if context.has_features(MIGRATION_FEATURES) {
+            Self::Redis8AndValkey
+        } else {
+            Self::Redis7
+        }
+    }
+}
+
 /// The tables of global variables besides the default one, which scripts use.
 pub(super) struct Globals {
     pub(super) function: Id,
@@ -73,7 +94,7 @@ pub(super) struct Globals {
 }
 
 impl Globals {
-    pub(super) fn install(vm: &mut Vm<'_>) -> lua::Result<Self> {
+    pub(super) fn install(vm: &mut Vm<'_>, edition: Edition) -> lua::Result<Self> {
         let (script, function, library) =
             (vm.globals(), vm.table(Vec::new())?, vm.table(Vec::new())?);
         let mut cursor = 0;
@@ -89,7 +110,14 @@ impl Globals {
             let redis = redis_table(vm, kind)?;
             vm.set_metatable(redis, (kind == LIBRARY).then_some(strict))?;
             vm.set_field(globals, "redis", Value::Table(redis))?;
+            if edition == Edition::Redis8AndValkey {
+                add_valkey_constants(vm, redis)?;
+                vm.set_field(globals, "server", Value::Table(redis))?;
+            }
             vm.set_metatable(globals, Some(strict))?;
+        }
+        if edition == Edition::Redis8AndValkey {
+            vm.install_marked_json_arrays()?;
         }
         Ok(Self { function, library })
     }
@@ -109,6 +137,13 @@ fn redis_table(vm: &mut Vm<'_>, kind: u8) -> lua::Result<Id> {
     let version = vm.string(VERSION.0)?;
     vm.set_field(redis, "REDIS_VERSION", version)?;
     Ok(redis)
+}
+
+fn add_valkey_constants(vm: &mut Vm<'_>, table: Id) -> lua::Result {
+    let (name, version) = (vm.string("valkey")?, vm.string(VALKEY_VERSION.0)?);
+    vm.set_field(table, "SERVER_NAME", name)?;
+    vm.set_field(table, "VALKEY_VERSION", version)?;
+    vm.set_field(table, "VALKEY_VERSION_NUM", VALKEY_VERSION.1.into())
 }
 
 /// The commands that a script may call.
@@ -146,6 +181,10 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             failure: Cell::new(None),
             is_in_command: Cell::new(false),
         }
+    }
+
+    pub(super) fn edition(&self) -> Edition {
+        Edition::of(&self.context.borrow())
     }
 
     pub(super) fn version(&self) -> RespVersion {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use kelp_lua::{Checkpoint, Chunk};
 use sha1::{Digest as _, Sha1};
 
+use super::api::Edition;
 use super::header::{self, Flags};
 use super::register::Registry;
 use crate::{Context, Error, Result};
@@ -23,9 +24,11 @@ const NOTE_BYTES: u64 = 256;
 /// The work of compiling a byte of a source.
 pub(super) const COMPILE_WORK: u64 = 16;
 
+type TopLevels = Cache<(Key, Edition), Option<Rc<TopLevel>>>;
+
 thread_local! {
-    static CACHE: RefCell<Cache<Rc<Program>>> = RefCell::default();
-    static TOP_LEVELS: RefCell<Cache<Option<Rc<TopLevel>>>> = RefCell::default();
+    static CACHE: RefCell<Cache<Key, Rc<Program>>> = RefCell::default();
+    static TOP_LEVELS: RefCell<TopLevels> = RefCell::default();
 }
 
 /// The state after the top level of a library.
@@ -104,15 +107,17 @@ impl Program {
     /// The result of `run` for this library, and whether it was cached.
     pub(super) fn top_level(
         &self,
+        edition: Edition,
         run: impl FnOnce() -> Option<TopLevel>,
     ) -> (Option<Rc<TopLevel>>, bool) {
-        if let Some(kept) = TOP_LEVELS.with_borrow(|cache| cache.values.get(&self.key).cloned()) {
+        let key = (self.key, edition);
+        if let Some(kept) = TOP_LEVELS.with_borrow(|cache| cache.values.get(&key).cloned()) {
             return (kept, true);
         }
         let kept = run().map(Rc::new);
         let bytes = kept.as_ref().map_or(NOTE_BYTES, |kept| kept.bytes);
         TOP_LEVELS.with_borrow_mut(|cache| {
-            cache.insert(self.key, kept.clone(), bytes, TOP_LEVELS_BYTES_MAX);
+            cache.insert(key, kept.clone(), bytes, TOP_LEVELS_BYTES_MAX);
         });
         (kept, false)
     }
@@ -205,14 +210,14 @@ impl Fingerprint {
 
 type Key = (SourceKind, Fingerprint);
 
-struct Cache<T> {
-    values: BTreeMap<Key, T>,
+struct Cache<K, T> {
+    values: BTreeMap<K, T>,
     /// The keys with their bytes. The oldest comes first.
-    order: VecDeque<(Key, u64)>,
+    order: VecDeque<(K, u64)>,
     bytes: u64,
 }
 
-impl<T> Default for Cache<T> {
+impl<K, T> Default for Cache<K, T> {
     fn default() -> Self {
         Self {
             values: BTreeMap::new(),
@@ -222,9 +227,9 @@ impl<T> Default for Cache<T> {
     }
 }
 
-impl<T> Cache<T> {
+impl<K: Copy + Ord, T> Cache<K, T> {
     /// The newest value stays even if it alone is over the bound.
-    fn insert(&mut self, key: Key, value: T, bytes: u64, bytes_max: u64) {
+    fn insert(&mut self, key: K, value: T, bytes: u64, bytes_max: u64) {
         self.bytes += bytes;
         while self.bytes > bytes_max
             && let Some((oldest, bytes)) = self.order.pop_front()

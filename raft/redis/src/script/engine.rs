@@ -11,7 +11,7 @@ use bytes::Bytes;
 use kelp_lua::{self as lua, Limit, Lua, RunOptions, Value, Vm};
 use kelp_wire::RespVersion;
 
-use super::api::{Access, Globals, ScriptHost};
+use super::api::{Access, Edition, Globals, ScriptHost};
 use super::cache::{Program, TOP_LEVELS_BYTES_MAX, TopLevel};
 use super::convert::until_zero;
 use super::header::Flags;
@@ -29,8 +29,11 @@ const KEPT_STEPS_MIN: u64 = 256;
 /// The memory of a function in a registry, besides its texts.
 const REGISTERED_BYTES: usize = 256;
 
+type Interpreter = Cell<Option<Box<(Lua, Globals)>>>;
+
 thread_local! {
-    static INTERPRETER: Cell<Option<Box<(Lua, Globals)>>> = const { Cell::new(None) };
+    /// One for each [`Edition`], made at its first use.
+    static INTERPRETERS: [Interpreter; 2] = const { [const { Cell::new(None) }; 2] };
 }
 
 /// The arguments of EVAL, EVALSHA or FCALL.
@@ -106,7 +109,8 @@ pub(super) fn run_function(
     invocation: &Invocation<'_>,
 ) -> Result<Reply> {
     let access = invocation.access(context, Some(function.flags))?;
-    let (kept, was_cached) = program.top_level(|| save_top_level(context, program));
+    let (kept, was_cached) =
+        program.top_level(Edition::of(context), || save_top_level(context, program));
     let free = kept
         .as_ref()
         .filter(|_| was_cached && context.is_cached_work_free());
@@ -196,12 +200,15 @@ fn interpret<T>(
     body: impl FnOnce(&mut Vm<'_>, &Globals) -> T,
 ) -> std::thread::Result<T> {
     catch_unwind(AssertUnwindSafe(|| {
-        let mut interpreter = INTERPRETER.take().unwrap_or_else(|| {
-            Box::new(Lua::new(Globals::install).expect("the libraries are within the limits"))
+        let edition = host.edition();
+        let kept = INTERPRETERS.with(|all| all[edition as usize].take());
+        let mut interpreter = kept.unwrap_or_else(|| {
+            let installed = Lua::new(|vm| Globals::install(vm, edition));
+            Box::new(installed.expect("the libraries are within the limits"))
         });
         let (lua, globals) = &mut *interpreter;
         let ended = lua.run(host, options, |vm| body(vm, globals));
-        INTERPRETER.set(Some(interpreter));
+        INTERPRETERS.with(|all| all[edition as usize].set(Some(interpreter)));
         ended
     }))
 }

@@ -29,6 +29,10 @@ pub(super) fn contains(context: &Context<'_>, digest: Digest) -> Result<bool> {
     Ok(context.get(&key(PRESENCE, &digest.0))?.is_some())
 }
 
+pub(super) fn source(context: &Context<'_>, digest: Digest) -> Result<Option<Bytes>> {
+    context.get(&key(SOURCE, &digest.0))
+}
+
 pub(super) fn find(context: &Context<'_>, digest: Digest) -> Result<Option<Rc<Program>>> {
     let Some(mut row) = context.get(&key(PRESENCE, &digest.0))? else {
         return Ok(None);

@@ -138,7 +138,11 @@ fn access(spec: &Spec) -> Reply {
 fn description(spec: &Spec) -> Reply {
     let (first, last, step) = match spec.keys {
         Keys::OneKey | Keys::StoreCounted => (1, 1, 1),
-        Keys::Found(_) if spec.group != "stream" && !spec.command().is(Property::WrapsCommand) => {
+        // The first argument of SORT and GEORADIUS is a key, unlike that of MSETEX and XREAD.
+        Keys::Found(_)
+            if matches!(spec.group, "generic" | "geo")
+                && !spec.command().is(Property::WrapsCommand) =>
+        {
             (1, 1, 1)
         }
         Keys::Range(first, last, step) => (first, last, step),

@@ -17,7 +17,7 @@ The `KELP.` commands have [their own page](kelp-commands.md).
 | `[a]` | Optional |
 | `(a \| b)`, `[a \| b]` | One of these; at most one of these |
 | `a...`, `(a b)...` | May be repeated |
-| `numkeys`, `numfields`, `numids` | How many keys, fields or ids follow |
+| `numkeys`, `numfields`, `numids`, `numvertices` | How many keys, fields, ids or vertices follow |
 | `start`, `stop` | Indexes from 0, both included. Negative ones count from the end. |
 | `min`, `max` by score | `5` is included and `(5` is not. `-inf` and `+inf` are the ends. |
 | `min`, `max` by name | `[a` is included and `(a` is not. `-` and `+` are the ends. |

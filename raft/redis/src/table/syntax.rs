@@ -69,6 +69,8 @@ fn call(spec: &Spec, form: &str) -> String {
         "numkeys" => &key_count,
         "code" => r##""#!lua name=a\nredis.register_function('a', function() end)""##,
         "command" => "del d",
+        "numvertices" => "3",
+        "entry-id" => "1-1",
         "count" | "id" => "9",
         "digest" => "0123456789abcdef",
         "encoding" => "u8",
@@ -145,6 +147,11 @@ fn the_data_commands_accept_each_form_of_their_syntax() {
         }
     }
     // The fixture's eviction policy counts no frequencies, and no policy has idle times.
+    // XCFGSET needs one of its options.
     let names: Vec<_> = refused.iter().map(|(name, ..)| *name).collect();
-    assert_eq!(names, ["object|freq", "object|idletime"], "{refused:#?}");
+    assert_eq!(
+        names,
+        ["object|freq", "object|idletime", "xcfgset"],
+        "{refused:#?}"
+    );
 }

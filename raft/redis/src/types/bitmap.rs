@@ -16,13 +16,14 @@ use crate::arguments::{integer, keyword};
 use crate::segments::Text;
 use crate::table::commands;
 use crate::{
-    Class, Context, EXACT_FEATURES, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply,
-    Result, keys,
+    Class, Context, EXACT_FEATURES, Error, Kind, MIGRATION_FEATURES, PAGES_FEATURES,
+    RELEASE_0_3_FEATURES, Reply, Result, keys,
 };
 
 commands! {
     Bitmap:
-    "bitcount" -2 [ReadOnly; PassesValues] OneKey: Read, View => bitcount, "2.6.0" "Counts the bits that are 1.";
+    "bitcount" -2 [ReadOnly; PassesValues] OneKey: Read, View => bitcount, "2.6.0"
+        "Counts the bits that are 1." { has_option_of_23: |arguments| arguments.len() == 3 };
     "bitfield" -2 [Write DenyOom] OneKey: ReadWrite, Log => field::bitfield, "3.2.0"
         "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
@@ -41,6 +42,7 @@ fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     }
     let (start, stop) = match &arguments[2..] {
         [] => (0, -1),
+        [start] if context.has_features(MIGRATION_FEATURES) => (integer(start)?, -1),
         [start, stop] | [start, stop, _] => (integer(start)?, integer(stop)?),
         _ => return Err(Error::syntax()),
     };

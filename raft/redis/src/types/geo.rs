@@ -1,6 +1,7 @@
 //! The GEO commands. A place is a member of a sorted set whose score is a geohash.
 
 mod grid;
+mod polygon;
 mod query;
 mod search;
 mod sphere;
@@ -29,9 +30,10 @@ commands! {
         "Returns or stores the members near a member.";
     "georadiusbymember_ro" -5 [ReadOnly] OneKey: Read, View => search::read(Form::RadiusByMember), "3.2.10"
         "Returns the members near a member.";
-    "geosearch" -7 [ReadOnly] OneKey: Read, View => search::read(Form::Search), "6.2.0" "Returns the members in a circle or a box.";
+    "geosearch" -7 [ReadOnly] OneKey: Read, View => search::read(Form::Search), "6.2.0"
+        "Returns the members in a circle, a box or a polygon." { has_option_of_23: |arguments| query::has_polygon(&arguments[2..]) };
     "geosearchstore" -8 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Log => search::read_or_store(Form::Search), "6.2.0"
-        "Stores the result of GEOSEARCH.";
+        "Stores the result of GEOSEARCH." { has_option_of_23: |arguments| query::has_polygon(&arguments[3..]) };
 }
 
 /// The work of decoding a geohash and measuring its distance, or of printing a point.

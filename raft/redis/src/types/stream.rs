@@ -10,6 +10,7 @@ mod export;
 mod group;
 mod id;
 mod id_table;
+mod idempotence;
 mod idle;
 pub(crate) mod image;
 mod info;
@@ -44,9 +45,11 @@ commands! {
     "xackdel" -6 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xackdel, "8.2.0"
         "Acknowledges pending entries and removes them from the stream.";
     "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0"
-        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy };
+        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy, has_option_of_23: add::is_idempotent };
     "xautoclaim" -6 [Write; CollectsReads] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
         "Finds idle pending entries and gives them to a consumer.";
+    "xcfgset" -2 [Write Fast; NewInVersion23] OneKey: Write, Log => idempotence::xcfgset, "8.6.0"
+        "Sets how long a stream remembers the ids of IDMP, and how many.";
     "xclaim" -6 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
     "xdel" -3 [Write Fast] OneKey: Write, Log => trim::xdel, "5.0.0" "Removes entries by id.";
     "xdelex" -5 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xdelex, "8.2.0"
@@ -61,6 +64,8 @@ commands! {
     "xgroup|destroy" 4 [Write] Range(2, 2, 1): Write, Log => manage::destroy, "5.0.0" "Removes a group with its consumers.";
     "xgroup|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
     "xgroup|setid" -5 [Write] Range(2, 2, 1): Write, Log => manage::set_id, "5.0.0" "Sets the id after which a group reads.";
+    "xidmprecord" 5 [Write DenyOom Fast; NewInVersion23] OneKey: Write, Log => idempotence::xidmprecord, "8.6.2"
+        "Remembers an id of IDMP for an existing entry.";
     "xinfo" -2 [] NoKey, Container, "5.0.0" "Describes streams.";
     "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1): Read, View => info::consumers, "5.0.0" "Describes each consumer of a group.";
     "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1): Read, View => info::groups, "5.0.0" "Describes each group of a stream.";

@@ -1,5 +1,6 @@
 //! Strings: the table of commands, and those that read or change a value in place.
 
+mod bounded;
 pub(crate) mod replace;
 mod subsequence;
 
@@ -38,6 +39,8 @@ commands! {
     "incrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => add(Sign::Plus), "1.0.0"
         "Adds to an integer.";
     "incrbyfloat" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => incrbyfloat, "2.6.0" "Adds to a floating-point number.";
+    "increx" -2 [Write DenyOom Fast; NewInVersion23] OneKey: ReadWrite, Log => bounded::increx, "8.8.0"
+        "Adds to a number within bounds, and optionally changes its TTL.";
     "lcs" -3 [ReadOnly] Range(1, 2, 1): Read, View => subsequence::lcs, "7.0.0"
         "Returns the longest common subsequence of two strings.";
     "mget" -2 [ReadOnly Fast; AtomicPerSlot] Range(1, -1, 1): Read, View => mget, "1.0.0" "Returns several strings.";
@@ -180,7 +183,7 @@ fn incrbyfloat(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> 
     let text = Text::open(context, &arguments[1])?;
     let parse = |text: &[u8]| LongDouble::parse(context, text)?.ok_or_else(Error::not_float);
     let number = parse(text.whole(context)?.as_deref().unwrap_or(b"0"))?;
-    let sum = number.sum_text(context, parse(&arguments[2])?)?;
+    let sum = number.sum_text(context, &parse(&arguments[2])?)?;
     text.update(context, &sum)?;
     context.notify(Class::String, "incrbyfloat", &arguments[1]);
     Ok(Reply::Bulk(sum))

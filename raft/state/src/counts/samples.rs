@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_redis::layout::{owner_of, prefix_span, record_key};
-use kelp_redis::{DATABASE_COUNT, Span};
+use kelp_redis::{DATABASE_COUNT, Span, has_field_deadlines};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::deleted_ranges::DeletedRanges;
@@ -28,6 +28,8 @@ pub struct DatabaseCounts {
     pub expiring_keys: u64,
     /// Their mean time to live.
     pub ttl_mean: Duration,
+    /// The hashes in which a field has a deadline.
+    pub keys_with_expiring_fields: u64,
     /// Whether the samples have all keys.
     pub is_exact: bool,
 }
@@ -72,6 +74,8 @@ pub(super) struct Samples {
 struct Keys {
     lasting: Sample<u16>,
     expiring: Sample<(Deadline, u16)>,
+    /// These keys are in one of the other samples too.
+    with_expiring_fields: Sample<()>,
 }
 
 struct SizedRow {
@@ -169,7 +173,10 @@ impl Samples {
             keys: keys.count(),
             expiring_keys: keys.expiring.total(),
             ttl_mean: keys.ttl_mean(now),
-            is_exact: keys.lasting.is_exact() && keys.expiring.is_exact(),
+            keys_with_expiring_fields: keys.with_expiring_fields.total(),
+            is_exact: keys.lasting.is_exact()
+                && keys.expiring.is_exact()
+                && keys.with_expiring_fields.is_exact(),
         });
         counts.filter(|counts| counts.keys > 0).collect()
     }
@@ -192,7 +199,10 @@ impl Samples {
             };
             *sum = sum.saturating_add(bytes);
         }
-        if let Some(Keys { lasting, expiring }) = self.databases.first() {
+        if let Some(Keys {
+            lasting, expiring, ..
+        }) = self.databases.first()
+        {
             counts.is_exact &= lasting.is_exact() && expiring.is_exact();
             let expiring = expiring.weighted().map(|((_, slot), count)| (slot, count));
             for (slot, count) in lasting.weighted().chain(expiring) {
@@ -219,6 +229,7 @@ impl Samples {
             if keys.is_depleted() {
                 keys.lasting.begin_refill();
                 keys.expiring.begin_refill();
+                keys.with_expiring_fields.begin_refill();
                 spans.push(records_of(database));
             }
         }
@@ -240,6 +251,7 @@ impl Samples {
         for keys in &mut self.databases {
             keys.lasting.count_at_shift();
             keys.expiring.count_at_shift();
+            keys.with_expiring_fields.count_at_shift();
         }
     }
 
@@ -293,6 +305,11 @@ impl Keys {
                 self.lasting.remove(hash);
             }
         }
+        if record.is_some_and(has_field_deadlines) {
+            add_key(&mut self.with_expiring_fields, hash, || ());
+        } else {
+            self.with_expiring_fields.remove(hash);
+        }
         if !self.expiring.keeps(hash, 1) {
             return None;
         }
@@ -309,7 +326,9 @@ impl Keys {
     }
 
     fn is_depleted(&self) -> bool {
-        self.lasting.is_depleted() || self.expiring.is_depleted()
+        self.lasting.is_depleted()
+            || self.expiring.is_depleted()
+            || self.with_expiring_fields.is_depleted()
     }
 
     fn ttl_mean(&self, now: ReplicatedTime) -> Duration {

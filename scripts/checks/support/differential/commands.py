@@ -33,9 +33,15 @@ KINDS = {
 }
 
 
+SECTIONS = Path(__file__).with_suffix(".txt").read_text().split("\n[")
+
+
+def kinds_only_in(server: str) -> list[str]:
+    return [section.partition("]")[0] for section in SECTIONS if section.startswith(f"{server} ")]
+
+
 def patterns_of(kind: str) -> list[list[str]]:
-    sections = Path(__file__).with_suffix(".txt").read_text().split("\n[")
-    own = [section for section in sections if section.startswith(("all]", f"{kind}]"))]
+    own = [section for section in SECTIONS if section.startswith(("all]", f"{kind}]"))]
     return [line.split() for section in own for line in section.splitlines()[1:]]
 
 

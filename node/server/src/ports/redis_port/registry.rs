@@ -120,7 +120,7 @@ impl Registry {
             _ => return Err(Failure::SYNTAX),
         };
         match command {
-            AllNodesCommand::ClientList => self.clients.list(rest, self.clock.monotonic()),
+            AllNodesCommand::ClientList => self.clients.list(sender, rest, self.clock.monotonic()),
             AllNodesCommand::ClientKill => self.clients.kill(sender, rest, self.clock.monotonic()),
             AllNodesCommand::ClientUnblock => self.clients.unblock(rest),
             AllNodesCommand::ClientPause => self.pause(rest),

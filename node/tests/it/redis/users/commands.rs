@@ -33,7 +33,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|replicas \
         sentinel|sentinels sentinel|slaves",
     ),
-    ("free", "", "replconf"),
+    ("free", "", "client|capa replconf"),
     ("read", "", "dbsize keys randomkey scan"),
     (
         "read",
@@ -75,8 +75,8 @@ const ROWS: &[(&str, &str, &str)] = &[
         hincrbyfloat incr incrby incrbyfloat linsert lpop lrem move rpop setbit spop xautoclaim \
         xclaim zincrby zpopmax zpopmin",
     ),
-    ("write", "w", "xackdel xdelex xnack"),
-    ("write", "x", "delifeq"),
+    ("write", "w", "xackdel xcfgset xdelex xidmprecord xnack"),
+    ("write", "x", "delifeq increx"),
     ("write", "2 w 0 w 0", "msetex"),
     ("write", "x 0 get", "set"),
     ("write", "x 0 ifeq 0", "set"),
@@ -116,6 +116,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         punsubscribe role script|debug script|exists script|kill script|load spublish ssubscribe \
         subscribe sunsubscribe time unsubscribe unwatch wait waitaof",
     ),
+    ("all", "", "script|show"),
     ("all", "r r", "watch"),
     ("all", "0 2 x x", "eval evalsha fcall"),
     ("all", "0 2 r r", "eval_ro evalsha_ro fcall_ro"),

@@ -67,6 +67,12 @@ fn replies_equal_those_of_redis() {
     .into();
     lines.extend(Random::new(1).lines(4_000, &templates, words));
     lines.extend(["bitop and list none", "llen list"].map(String::from));
+    // Redis refuses a BITCOUNT with only a start, and Valkey does not. Both refuse further words.
+    for line in &mut lines {
+        if line.starts_with("bitcount") && line.split_whitespace().count() == 3 {
+            line.push_str(" 0 bit x");
+        }
+    }
     assert_as_recorded("bitmap", &lines, |_, _| {});
 }
 

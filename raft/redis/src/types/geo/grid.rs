@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::polygon::Polygon;
 use super::sphere::{Point, Shape};
 
 /// The depth of scores: 52 bits.
@@ -78,20 +79,58 @@ pub(super) fn standard_text(point: Point) -> Bytes {
 /// The scores of up to nine distinct cells that cover a shape.
 pub(super) fn cover(center: Point, shape: Shape) -> Vec<Range<f64>> {
     let [east, north] = shape.extent(center);
-    let columns = Interval {
-        axis: LONGITUDE,
-        center: center.longitude,
-        extent: east,
+    let around = |axis, center: f64, extent: f64| Interval {
+        axis,
+        center,
+        bounds: [center - extent, center + extent],
     };
-    let rows = Interval {
-        axis: LATITUDE,
-        center: center.latitude,
-        extent: north,
-    };
-    let mut depth = depth_for(shape.radius(), center.latitude);
-    if depth > 1 && (columns.exceeds_neighbors(depth) || rows.exceeds_neighbors(depth)) {
+    let columns = around(LONGITUDE, center.longitude, east);
+    let rows = around(LATITUDE, center.latitude, north);
+    cells(
+        &columns,
+        &rows,
+        depth_around(&columns, &rows, shape.radius()),
+    )
+}
+
+/// Like `cover`. A polygon can be far wider than the distance of its corners, and need not contain
+/// its center.
+pub(super) fn cover_polygon(center: Point, polygon: &Polygon) -> Vec<Range<f64>> {
+    let columns = Interval::within(
+        LONGITUDE,
+        center.longitude,
+        polygon.bounds(|point| point.longitude),
+    );
+    let rows = Interval::within(
+        LATITUDE,
+        center.latitude,
+        polygon.bounds(|point| point.latitude),
+    );
+    let corners = (columns.bounds.into_iter()).flat_map(|longitude| {
+        rows.bounds.map(|latitude| Point {
+            longitude,
+            latitude,
+        })
+    });
+    let radius = corners
+        .map(|corner| center.meters_to(corner))
+        .fold(0.0, f64::max);
+    let mut depth = depth_around(&columns, &rows, radius);
+    while depth > 1 && !(columns.is_within_neighbors(depth) && rows.is_within_neighbors(depth)) {
         depth -= 1;
     }
+    cells(&columns, &rows, depth)
+}
+
+/// The depth that Redis searches.
+fn depth_around(columns: &Interval, rows: &Interval, radius: f64) -> u32 {
+    let depth = depth_for(radius, rows.center);
+    let is_too_fine =
+        depth > 1 && (columns.exceeds_neighbors(depth) || rows.exceeds_neighbors(depth));
+    depth - u32::from(is_too_fine)
+}
+
+fn cells(columns: &Interval, rows: &Interval, depth: u32) -> Vec<Range<f64>> {
     let mut cells = Vec::new();
     for (east, north) in NEIGHBORS {
         let cell = interleave(columns.cell(east, depth), rows.cell(north, depth));
@@ -160,10 +199,26 @@ impl Axis {
 struct Interval {
     axis: Axis,
     center: f64,
-    extent: f64,
+    bounds: [f64; 2],
 }
 
 impl Interval {
+    /// Moves the center into the bounds, and off the end of the axis, which is in no cell.
+    fn within(axis: Axis, center: f64, bounds: [f64; 2]) -> Self {
+        let last = axis.middle((1 << DEPTH_MAX) - 1);
+        Self {
+            axis,
+            center: center.clamp(bounds[0], bounds[1]).min(last),
+            bounds,
+        }
+    }
+
+    fn is_within_neighbors(&self, depth: u32) -> bool {
+        let is_near =
+            |bound: &f64| self.axis.cell(*bound, depth).abs_diff(self.cell(0, depth)) <= 1;
+        self.bounds.iter().all(is_near)
+    }
+
     fn cell(&self, step: i32, depth: u32) -> u32 {
         let cell = self.axis.cell(self.center, depth);
         if step == 0 {
@@ -176,14 +231,14 @@ impl Interval {
     fn reaches(&self, step: i32, depth: u32) -> bool {
         let own = self.axis.degrees(self.cell(0, depth), depth);
         match step {
-            ..0 => self.center - self.extent <= own.start,
+            ..0 => self.bounds[0] <= own.start,
             0 => true,
-            1.. => self.center + self.extent >= own.end,
+            1.. => self.bounds[1] >= own.end,
         }
     }
 
     fn exceeds_neighbors(&self, depth: u32) -> bool {
         let [below, above] = [-1, 1].map(|step| self.axis.degrees(self.cell(step, depth), depth));
-        self.center - self.extent < below.start || self.center + self.extent > above.end
+        self.bounds[0] < below.start || self.bounds[1] > above.end
     }
 }

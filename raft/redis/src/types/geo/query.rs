@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 
-use super::grid;
+use super::polygon::Polygon;
 use super::sphere::{Point, Shape};
+use super::{POINT_WORK, grid};
 use crate::arguments::{float, integer, is, keyword, shown};
-use crate::number::parse_float;
+use crate::number::{parse_float, parse_integer};
 use crate::types::sorted_set::SortedSet;
-use crate::{Context, Direction, Error, Result};
+use crate::{Context, Direction, Error, MIGRATION_FEATURES, Result};
 
 /// The syntax of a search.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,9 +21,14 @@ pub(super) enum Form {
 /// A valid search.
 pub(super) struct Query {
     pub(super) center: Point,
-    pub(super) shape: Shape,
+    pub(super) area: Area,
     pub(super) unit_meters: f64,
     pub(super) options: Options,
+}
+
+pub(super) enum Area {
+    Around(Shape),
+    Polygon(Polygon),
 }
 
 /// Which members a search returns, and how.
@@ -64,6 +70,7 @@ impl Query {
             member: None,
             circle: None,
             rectangle: None,
+            polygon: None,
             options: Options::default(),
         };
         let mut at = match form {
@@ -102,6 +109,7 @@ struct Parser {
     /// The shapes, each with its unit.
     circle: Option<(Shape, f64)>,
     rectangle: Option<(Shape, f64)>,
+    polygon: Option<Polygon>,
     options: Options,
 }
 
@@ -115,13 +123,7 @@ impl Parser {
         rest: &[Bytes],
     ) -> Result<usize> {
         let (options, is_search) = (&mut self.options, self.form == Form::Search);
-        let count = match option {
-            b"bybox" => 3,
-            b"fromlonlat" | b"byradius" => 2,
-            b"count" | b"frommember" | b"store" => 1,
-            b"storedist" => usize::from(!is_search),
-            _ => 0,
-        };
+        let count = value_count(option, self.form);
         let values = rest.get(..count).ok_or_else(Error::syntax)?;
         match option {
             b"withdist" => options.with_distance = true,
@@ -140,6 +142,15 @@ impl Parser {
             }
             _ if !is_search => return Err(Error::syntax()),
             b"storedist" if self.may_store => options.stores_distance = true,
+            b"bypolygon" if context.has_features(MIGRATION_FEATURES) => {
+                let has_center = self.point.or(self.member).is_some();
+                if has_center || self.circle.or(self.rectangle).is_some() || rest.len() < 2 {
+                    return Err(Error::syntax());
+                }
+                let polygon = self.polygon.insert(polygon(context, rest)?);
+                return Ok(1 + 2 * polygon.0.len());
+            }
+            _ if self.polygon.is_some() => return Err(Error::syntax()),
             b"frommember" if self.point.is_none() => {
                 self.member = Some(member(context, set, &values[0])?);
             }
@@ -168,9 +179,14 @@ impl Parser {
                 "ERR exactly one of {choice} can be specified for {command}"
             ))
         };
-        let (center, shape) = (self.point.or(self.member), self.circle.or(self.rectangle));
-        let center = center.ok_or_else(|| missing("FROMMEMBER or FROMLONLAT"))?;
-        let (shape, unit_meters) = shape.ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
+        let (center, area, unit_meters) = if let Some(polygon) = self.polygon {
+            (polygon.center(), Area::Polygon(polygon), 1.0)
+        } else {
+            let (center, shape) = (self.point.or(self.member), self.circle.or(self.rectangle));
+            let center = center.ok_or_else(|| missing("FROMMEMBER or FROMLONLAT"))?;
+            let (shape, unit_meters) = shape.ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
+            (center, Area::Around(shape), unit_meters)
+        };
         match (options.count, options.takes_any) {
             (None, true) => return Err(Error::of("ERR the ANY argument requires COUNT argument")),
             (Some(_), false) => options.order = options.order.or(Some(Direction::Forward)),
@@ -178,11 +194,35 @@ impl Parser {
         }
         Ok(Query {
             center,
-            shape,
+            area,
             unit_meters,
             options,
         })
     }
+}
+
+/// How many arguments follow an option. Those of BYPOLYGON depend on the first.
+fn value_count(option: &[u8], form: Form) -> usize {
+    match option {
+        b"bybox" => 3,
+        b"fromlonlat" | b"byradius" => 2,
+        b"count" | b"frommember" | b"store" => 1,
+        b"storedist" => usize::from(form != Form::Search),
+        _ => 0,
+    }
+}
+
+/// Whether the options of GEOSEARCH or GEOSEARCHSTORE have BYPOLYGON.
+pub(super) fn has_polygon(mut options: &[Bytes]) -> bool {
+    while let [option, rest @ ..] = options {
+        if is(option, "bypolygon") {
+            return true;
+        }
+        options = rest
+            .get(value_count(&keyword(option), Form::Search)..)
+            .unwrap_or_default();
+    }
+    false
 }
 
 /// Where the source and the last destination of GEORADIUS and GEORADIUSBYMEMBER are.
@@ -254,4 +294,21 @@ fn rectangle(values: &[Bytes]) -> Result<(Shape, f64)> {
     let unit = unit_meters(&values[2])?;
     let [east, north] = [width, height].map(|side| side * unit / 2.0);
     Ok((Shape::Box { east, north }, unit))
+}
+
+/// Reads a count and so many vertices.
+fn polygon(context: &Context<'_>, values: &[Bytes]) -> Result<Polygon> {
+    let count = parse_integer(&values[0]).and_then(|count| i32::try_from(count).ok());
+    let count = count.ok_or(Error::of("ERR invalid number of vertices"))?;
+    let (pairs, _) = values[1..].as_chunks::<2>();
+    let pairs = usize::try_from(count)
+        .ok()
+        .and_then(|count| pairs.get(..count))
+        .filter(|pairs| pairs.len() >= 3)
+        .ok_or(Error::of(
+            "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices",
+        ))?;
+    context.charge(POINT_WORK * pairs.len() as u64)?;
+    let vertices = pairs.iter().map(|pair| point(pair));
+    vertices.collect::<Result<_>>().map(Polygon)
 }

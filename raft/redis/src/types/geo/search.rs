@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use kelp_wire::RespVersion;
 
-use super::query::{Form, Options, Query};
+use super::query::{Area, Form, Options, Query};
 use super::{POINT_WORK, distance_reply, grid, point_reply};
 use crate::types::sorted_set::{SortedSet, before_score, charge_sort, store};
 use crate::{Context, Direction, Reply, Result};
+
+/// The work of comparing a point with one edge of a polygon.
+const EDGE_WORK: u64 = 2;
 
 pub(super) fn read(context: &mut Context<'_>, arguments: &[Bytes], form: Form) -> Result<Reply> {
     search(context, arguments, form, false)
@@ -63,12 +66,23 @@ fn search(
 
 fn find(context: &Context<'_>, set: &SortedSet, query: &Query) -> Result<Vec<Place>> {
     let mut places = Vec::new();
-    for scores in grid::cover(query.center, query.shape) {
+    let (cells, edge_count) = match &query.area {
+        Area::Around(shape) => (grid::cover(query.center, *shape), 0),
+        Area::Polygon(polygon) => (grid::cover_polygon(query.center, polygon), polygon.0.len()),
+    };
+    for scores in cells {
         let span = before_score(scores.start)..before_score(scores.end);
         for item in set.items(context, span, Direction::Forward) {
             let (name, score) = item?;
-            context.charge(POINT_WORK)?;
-            if let Some(meters) = query.shape.measure(query.center, grid::point(score)) {
+            context.charge(POINT_WORK + EDGE_WORK * edge_count as u64)?;
+            let point = grid::point(score);
+            let meters = match &query.area {
+                Area::Around(shape) => shape.measure(query.center, point),
+                Area::Polygon(polygon) => polygon
+                    .contains(point)
+                    .then(|| query.center.meters_to(point)),
+            };
+            if let Some(meters) = meters {
                 places.push(Place {
                     name,
                     score,

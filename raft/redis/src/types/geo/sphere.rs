@@ -4,7 +4,7 @@ use libm::{asin, cos, sin, sqrt};
 
 /// The radius that Redis assumes.
 const EARTH_METERS: f64 = 6_372_797.560_856;
-const RADIANS_PER_DEGREE: f64 = std::f64::consts::PI / 180.0;
+pub(super) const RADIANS_PER_DEGREE: f64 = std::f64::consts::PI / 180.0;
 
 /// A point in degrees.
 #[derive(Clone, Copy, Debug, Default)]

@@ -105,6 +105,14 @@ pub(crate) fn earliest_date(value: &Value) -> Result<Option<u64>> {
     Ok(Summary::decode(Collection::header_of(value)?)?.earliest())
 }
 
+/// Whether this record is that of a hash in which a field has a deadline.
+#[inline]
+pub fn has_field_deadlines(record: &Bytes) -> bool {
+    let has_header = |value| Collection::header_of(&value).is_ok_and(|header| !header.is_empty());
+    record.first().copied().and_then(Kind::from_number) == Some(Kind::Hash)
+        && Value::decode(record.clone()).is_ok_and(has_header)
+}
+
 /// Schedules the sweep for the earliest field deadline of a hash, under its key and the current
 /// database.
 pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection) -> Result<()> {

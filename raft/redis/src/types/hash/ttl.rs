@@ -5,7 +5,8 @@ use bytes::Bytes;
 use super::fields::{Field, Hash, has_passed};
 use crate::arguments::{at_least, integer, is, keyword, next, next_many, shown};
 use crate::keys::expiry::TimeForm;
-use crate::{Class, Context, EXACT_FEATURES, Error, Reply, Result};
+use crate::number::parse_integer;
+use crate::{Class, Context, EXACT_FEATURES, Error, MIGRATION_FEATURES, Reply, Result};
 
 /// The latest deadline that Redis accepts for a field, in Unix milliseconds.
 const DATE_MAX: u64 = (1 << 46) - 1;
@@ -24,9 +25,15 @@ pub(super) fn hexpire(
 ) -> Result<Reply> {
     let mut hash = Hash::open(context, &arguments[1])?;
     let date = parse_date(context, &arguments[0], form, &arguments[2])?;
-    let condition = keyword(&arguments[3]);
-    let has_condition = matches!(&condition[..], b"nx" | b"xx" | b"gt" | b"lt");
-    let clause = &arguments[3 + usize::from(has_condition)..];
+    let (condition, clause) = match &arguments[3..] {
+        [first, clause @ ..] if is_condition(first) => (keyword(first), clause),
+        [clause @ .., last]
+            if ends_with_condition(arguments) && context.has_features(MIGRATION_FEATURES) =>
+        {
+            (keyword(last), clause)
+        }
+        clause => (Vec::new(), clause),
+    };
     let names = parse_names(clause, "ERR Parameter `numFields` should be greater than 0")?;
     let reply = reply_per_field(names, |name| {
         let Some(old) = hash.get(context, name)? else {
@@ -50,6 +57,18 @@ pub(super) fn hexpire(
     })?;
     hash.save(context, &[event_of(context, Some(date))])?;
     Ok(reply)
+}
+
+/// Whether the condition of HEXPIRE follows its fields, which Redis 8 allows.
+pub(super) fn ends_with_condition(arguments: &[Bytes]) -> bool {
+    matches!(arguments, [_, _, _, word, count, names @ .., last]
+        if is(word, "fields")
+            && is_condition(last)
+            && parse_integer(count) == i64::try_from(names.len()).ok())
+}
+
+fn is_condition(word: &[u8]) -> bool {
+    ["nx", "xx", "gt", "lt"].iter().any(|name| is(word, name))
 }
 
 pub(super) fn httl(
@@ -113,6 +132,13 @@ pub(super) fn hgetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 pub(super) fn hsetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::parse(context, arguments)?;
     let mut hash = Hash::open(context, &arguments[1])?;
+    let exists = hash.collection.count > 0;
+    if options
+        .key_must_exist
+        .is_some_and(|wanted| wanted != exists)
+    {
+        return Ok(Reply::Integer(0));
+    }
     let (pairs, _) = options.fields.as_chunks();
     if let Some(must_exist) = options.must_exist {
         for [name, _] in pairs {
@@ -135,6 +161,28 @@ pub(super) fn hsetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         date => hash.save(context, &["hset", event_of(context, date)])?,
     }
     Ok(Reply::Integer(1))
+}
+
+/// Whether an HSETEX has the option NX or XX.
+pub(super) fn has_key_condition(arguments: &[Bytes]) -> bool {
+    let mut rest = arguments[2..].iter();
+    while let Some(word) = rest.next() {
+        if is_key_condition(word) {
+            return true;
+        }
+        if is(word, "fields") {
+            let count = rest.next().and_then(|count| parse_integer(count));
+            next_many(
+                &mut rest,
+                count.map_or(0, i64::unsigned_abs).saturating_mul(2),
+            );
+        }
+    }
+    false
+}
+
+fn is_key_condition(word: &[u8]) -> bool {
+    is(word, "nx") || is(word, "xx")
 }
 
 /// Sends the events of new fields whose deadline has passed, as if they were written and deleted.
@@ -200,6 +248,8 @@ struct Options<'a> {
     keeps_date: bool,
     /// True for FXX, false for FNX.
     must_exist: Option<bool>,
+    /// True for XX, false for NX.
+    key_must_exist: Option<bool>,
 }
 
 impl<'a> Options<'a> {
@@ -241,6 +291,11 @@ impl<'a> Options<'a> {
             } else if is_set && (is(word, "fxx") || is(word, "fnx")) {
                 if options.must_exist.replace(is(word, "fxx")).is_some() {
                     return Err(only_one("FXX or FNX"));
+                }
+            } else if is_set && is_key_condition(word) && context.has_features(MIGRATION_FEATURES) {
+                let wanted = is(word, "xx");
+                if options.key_must_exist.replace(wanted) == Some(!wanted) {
+                    return Err(Error::syntax());
                 }
             } else {
                 return Err(Error::new(format!("ERR unknown argument: {}", shown(word))));

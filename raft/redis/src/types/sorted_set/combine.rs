@@ -8,14 +8,16 @@ use kelp_seams::ColdSort;
 use super::part::{HashWindow, InputUse, MemberCosts, Part};
 use super::position::{ALL, ordered, score_of};
 use super::{Item, SortedSet, charge_sort, items_reply, store};
-use crate::arguments::{at_least, integer, keyword, next, shown};
+use crate::arguments::{at_least, integer, is, keyword, next, shown};
 use crate::collection::Collection;
 use crate::collection::members::{HASH_END, hash_of};
 use crate::context::ROW_WORK;
 use crate::name_map::{NameMap, NameSet};
-use crate::number::parse_float;
+use crate::number::{parse_float, parse_integer};
 use crate::types::set::Operation;
-use crate::{Context, Direction, EXACT_FEATURES, Error, Kind, Reply, Result, Row, Rows};
+use crate::{
+    Context, Direction, EXACT_FEATURES, Error, Kind, MIGRATION_FEATURES, Reply, Result, Row, Rows,
+};
 
 /// Also a lookup in an absent key takes time.
 const LOOKUP_WORK: u64 = 8;
@@ -105,6 +107,13 @@ pub(super) fn command(
     }
 }
 
+/// Whether the arguments from the number of keys on have AGGREGATE COUNT.
+pub(super) fn counts_inputs(arguments: &[Bytes]) -> bool {
+    let options = || arguments[1..].get(usize::try_from(parse_integer(&arguments[0])?).ok()?..);
+    let mut pairs = options().unwrap_or_default().array_windows();
+    pairs.any(|[name, value]| is(name, "aggregate") && is(value, "count"))
+}
+
 struct Query {
     /// At least one, each with its weight.
     inputs: Vec<(Input, f64)>,
@@ -147,7 +156,7 @@ impl Query {
             .split_at_checked(key_count)
             .ok_or_else(Error::syntax)?;
         let mut query = Self::open(context, keys)?;
-        query.read_options(options, operation, output)?;
+        query.read_options(context, options, operation, output)?;
         Ok(query.ordered_for(operation))
     }
 
@@ -193,6 +202,7 @@ impl Query {
 
     fn read_options(
         &mut self,
+        context: &Context<'_>,
         options: &[Bytes],
         operation: Operation,
         output: Output,
@@ -212,6 +222,7 @@ impl Query {
                         b"sum" => Aggregate::Sum,
                         b"min" => Aggregate::Min,
                         b"max" => Aggregate::Max,
+                        b"count" if context.has_features(MIGRATION_FEATURES) => Aggregate::Count,
                         _ => return Err(Error::syntax()),
                     };
                 }
@@ -237,7 +248,7 @@ impl Query {
             for item in input.items(context, self.hashes.clone()) {
                 let (name, score) = item?;
                 context.charge(2 * ROW_WORK)?;
-                let score = zero_if_nan(score * weight);
+                let score = zero_if_nan(self.aggregate.weighted(score, *weight));
                 totals
                     .entry(name)
                     .and_modify(|total| *total = self.aggregate.apply(*total, score))
@@ -268,12 +279,14 @@ impl Query {
             if excluded.contains(&name) {
                 continue;
             }
-            let mut total = zero_if_nan(score * weight);
+            let mut total = zero_if_nan(self.aggregate.weighted(score, *weight));
             for (other, weight) in &probed {
                 context.charge(LOOKUP_WORK)?;
                 match (other.score(context, &name)?, operation) {
                     (Some(score), Operation::Intersection) => {
-                        total = self.aggregate.apply(total, score * weight);
+                        total = self
+                            .aggregate
+                            .apply(total, self.aggregate.weighted(score, *weight));
                     }
                     (None, Operation::Difference) => {}
                     _ => continue 'members,
@@ -384,13 +397,22 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights.
+    Count,
 }
 
 impl Aggregate {
+    fn weighted(self, score: f64, weight: f64) -> f64 {
+        match self {
+            Self::Count => weight,
+            _ => score * weight,
+        }
+    }
+
     /// `f64::min` and `max` are avoided: which of two zeros they return depends on the platform.
     fn apply(self, total: f64, score: f64) -> f64 {
         match self {
-            Self::Sum => zero_if_nan(total + score),
+            Self::Sum | Self::Count => zero_if_nan(total + score),
             Self::Min if score < total => score,
             Self::Max if score > total => score,
             Self::Min | Self::Max => total,

@@ -2,20 +2,28 @@
 
 use bytes::Bytes;
 
+use super::idempotence::{Message, Producers, Request};
 use super::record::Stream;
 use super::trim::Trim;
 use super::unsigned;
 use crate::arguments::is;
-use crate::{Class, Context, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
+use crate::{
+    Class, Context, Error, MIGRATION_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
+};
 
 pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let key = &arguments[1];
-    let (trim, may_create, rest) = options(arguments, context.has_features(RELEASE_0_3_FEATURES))?;
+    let (options, rest) = Options::parse(arguments, context.features)?;
     let (new_id, fields) = match rest {
         [id, fields @ ..] => (NewId::parse(id)?, fields),
         none => (NewId::Automatic, none),
     };
-    trim.validate(false)?;
+    if options.idempotence.is_some() && !matches!(new_id, NewId::Automatic) {
+        return Err(Error::of(
+            "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs",
+        ));
+    }
+    options.trim.validate(false)?;
     if fields.is_empty() || !fields.len().is_multiple_of(2) {
         return Err(Error::arity("xadd"));
     }
@@ -24,12 +32,22 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
             "ERR The ID specified in XADD must be greater than 0-0",
         ));
     }
-    let Some(mut stream) = Stream::open_or_new(context, key, may_create)? else {
+    let Some(mut stream) = Stream::open_or_new(context, key, !options.needs_stream)? else {
         return Ok(Reply::Null);
     };
-    let id = new_id.after(stream.last_id, context.unix_millis())?;
+    let id = new_id.after(stream.last_id, context.unix_millis());
+    if let Some(request) = options.idempotence {
+        let message = Message::new(context, request, fields)?;
+        let producers = Producers::open(context, &stream)?;
+        if let Some(earlier) = producers.entry_of(context, message)? {
+            producers.count_duplicate(context)?;
+            return Ok(earlier.reply());
+        }
+        producers.remember(context, message, id.clone()?)?;
+    }
+    let id = id?;
     stream.append(context, id, fields)?;
-    let trimmed = trim.apply(context, &mut stream)?;
+    let trimmed = options.trim.apply(context, &mut stream)?;
     stream.save(context, "xadd")?;
     if trimmed > 0 {
         context.notify(Class::Stream, "xtrim", key);
@@ -39,16 +57,54 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 
 /// Whether an XADD or XTRIM has the option KEEPREF, DELREF or ACKED.
 pub(super) fn names_policy(arguments: &[Bytes]) -> bool {
-    options(arguments, true).is_ok_and(|(trim, ..)| trim.policy.is_some())
+    Options::parse(arguments, RELEASE_0_3_FEATURES)
+        .is_ok_and(|(options, _)| options.trim.policy.is_some())
 }
 
-/// The trimming options of XADD, whether it may create the stream, and the other arguments.
-fn options(arguments: &[Bytes], knows_policies: bool) -> Result<(Trim, bool, &[Bytes])> {
-    let (mut trim, mut may_create, mut rest) = (Trim::default(), true, &arguments[2..]);
-    loop {
-        match trim.take_options(rest, knows_policies)? {
-            [word, tail @ ..] if is(word, "nomkstream") => (may_create, rest) = (false, tail),
-            rest => return Ok((trim, may_create, rest)),
+/// Whether an XADD has the option IDMP or IDMPAUTO.
+pub(super) fn is_idempotent(arguments: &[Bytes]) -> bool {
+    Options::parse(arguments, MIGRATION_FEATURES)
+        .is_ok_and(|(options, _)| options.idempotence.is_some())
+}
+
+/// The options of XADD.
+#[derive(Default)]
+struct Options<'a> {
+    trim: Trim,
+    /// NOMKSTREAM.
+    needs_stream: bool,
+    idempotence: Option<Request<'a>>,
+}
+
+impl<'a> Options<'a> {
+    /// Reads those that feature version `features` has, and returns the arguments after them.
+    fn parse(arguments: &'a [Bytes], features: u32) -> Result<(Self, &'a [Bytes])> {
+        let (mut options, mut rest) = (Self::default(), &arguments[2..]);
+        loop {
+            rest = options
+                .trim
+                .take_options(rest, features >= RELEASE_0_3_FEATURES)?;
+            let (producer, id, tail) = match rest {
+                [word, tail @ ..] if is(word, "nomkstream") => {
+                    (options.needs_stream, rest) = (true, tail);
+                    continue;
+                }
+                _ if features < MIGRATION_FEATURES => return Ok((options, rest)),
+                [word, producer, tail @ ..] if is(word, "idmpauto") => (producer, None, tail),
+                [word, producer, id, tail @ ..] if is(word, "idmp") => (producer, Some(id), tail),
+                _ => return Ok((options, rest)),
+            };
+            let problem = match id {
+                _ if options.idempotence.is_some() => "IDMP/IDMPAUTO specified multiple times",
+                None if producer.is_empty() => "IDMPAUTO requires a non-empty producer ID",
+                Some(_) if producer.is_empty() => "IDMP requires a non-empty producer ID",
+                Some(id) if id.is_empty() => "IDMP requires a non-empty idempotent ID",
+                _ => {
+                    (options.idempotence, rest) = (Some(Request { producer, id }), tail);
+                    continue;
+                }
+            };
+            return Err(Error::new(format!("ERR syntax error, {problem}")));
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::{Class, Context, Direction, Error, Result, StreamId};
 /// Tables of the collection.
 const GROUPS: u8 = 7;
 const GROUP_ROWS: u8 = 8;
-const UNCHANGED_SINCE: u8 = 9;
+pub(super) const UNCHANGED_SINCE: u8 = 9;
 /// Tables within a group's rows.
 const CONSUMERS: u8 = 1;
 const PENDING: u8 = 2;
@@ -154,10 +154,7 @@ impl Group {
             index.0.encode_into(&mut out);
         }
         self.row.write(context, out)?;
-        if context.effects.has_changed_data && context.get(&self.unchanged_key)?.is_some() {
-            context.delete(self.unchanged_key)?;
-        }
-        Ok(())
+        note_change(context, self.unchanged_key)
     }
 
     /// The saved consumers, by name.
@@ -469,9 +466,17 @@ fn take_optional(bytes: &mut Bytes) -> Result<Option<u64>> {
         .transpose()
 }
 
-/// A revision since which no group of the stream has changed; the same one until a group changes.
+/// Deletes the row of [`groups_unchanged_since`], if the request has changed anything.
+pub(super) fn note_change(context: &mut Context<'_>, unchanged_key: Bytes) -> Result<()> {
+    if context.effects.has_changed_data && context.get(&unchanged_key)?.is_some() {
+        context.delete(unchanged_key)?;
+    }
+    Ok(())
+}
+
+/// A revision since which no group or producer of the stream has changed; the same one until then.
 ///
-/// A staged copy needs it because groups change without a new revision of the record.
+/// A staged copy needs it because these change without a new revision of the record.
 pub(crate) fn groups_unchanged_since(
     context: &mut Context<'_>,
     collection: &Collection,

@@ -5,9 +5,10 @@ use bytes::Bytes;
 use super::count_or_all;
 use super::group::{Consumer, Group};
 use super::id::ALL;
+use super::idempotence::Producers;
 use super::record::Stream;
 use crate::arguments::{integer, is};
-use crate::{Context, Direction, Error, Reply, Result};
+use crate::{Context, Direction, Error, MIGRATION_FEATURES, Reply, Result};
 
 /// The length of each list of FULL without COUNT, as in Redis.
 const DEFAULT_COUNT: usize = 10;
@@ -33,6 +34,9 @@ pub(super) fn stream(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         ("entries-added", Reply::count(stream.entries_added)),
         ("recorded-first-entry-id", stream.entries.first.reply()),
     ];
+    if context.has_features(MIGRATION_FEATURES) {
+        fields.extend(Producers::open(context, &stream)?.describe(context)?);
+    }
     if let Some(count) = full_count {
         let entries = stream.range(context, ALL, Direction::Forward, count)?;
         let groups = Group::all(context, &stream)?;

@@ -1,5 +1,6 @@
 //! What recorded replies cannot show: costs, blocking, time, events and images.
 
+mod idempotence;
 mod idle;
 mod recorded;
 

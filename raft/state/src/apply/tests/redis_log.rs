@@ -11,10 +11,16 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::{COSTS_FEATURES, EXACT_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES};
+use crate::features::{
+    COSTS_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES,
+};
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
-const LATER_COMMANDS: [&str; 5] = [
+const LATER_COMMANDS: [&str; 9] = [
+    "increx",
+    "script|show",
+    "xcfgset",
+    "xidmprecord",
     "kelp.maintain",
     "kelp.prune",
     "kelp.forget",
@@ -178,6 +184,33 @@ fn the_bounds_of_version_22_have_their_golden_replies_work_and_writes() {
         }
     }
     crate::testing::golden::check_text("applied_bounds_22.txt", &golden);
+}
+
+/// Each line follows the earlier ones, and has the results below feature version 23 and at it.
+#[test]
+fn the_commands_of_version_23_have_their_golden_replies_work_and_writes() {
+    SORTS_WRITES.set(true);
+    let mut replicas = [EXACT_FEATURES, MIGRATION_FEATURES].map(|version| {
+        let mut replica = filled(Replica::new(), LARGE);
+        replica.run_at(NOW, &[raise(version)]);
+        replica
+    });
+    let effects = [
+        "xinfo stream x",
+        "eval \"return {tostring({}), tostring(pcall), server.call('get', 'n')}\" 0",
+        "eval \"cjson.decode_array_with_array_mt(true) return cjson.encode(cjson.decode('[]'))\" 0",
+    ];
+    let lines = include_str!("../../../../redis/testdata/examples_commands_23.txt").lines();
+    let mut golden = String::new();
+    for line in lines.chain(effects) {
+        writeln!(golden, "{line:.80}").unwrap();
+        for replica in &mut replicas {
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            replica.run_at(NOW, &[redis(line)]);
+        }
+    }
+    crate::testing::golden::check_text("applied_commands_23.txt", &golden);
 }
 
 #[test]

@@ -89,6 +89,11 @@ impl Connection {
             (ClientCommand::Tracking, _) => self.set_tracking(arguments, &replies.memory)?,
             (ClientCommand::TrackingInfo, _) => return Ok(self.recipient.tracking.describe()),
             (ClientCommand::Caching, choice) => self.recipient.tracking.set_caching(choice)?,
+            // Valkey ignores the others too, so that a newer client can name them.
+            (ClientCommand::Capabilities, _) => {
+                let follows = arguments.iter().any(|name| keyword(name) == b"redirect");
+                self.client.details().follows_redirects |= follows;
+            }
             (ClientCommand::SetName, _) => self.client.details().name = client_name(&arguments[0])?,
             (ClientCommand::SetInfo, b"lib-name") => {
                 self.client.details().library = plain(&shown(&arguments[0]), &arguments[1])?;

@@ -112,9 +112,9 @@ pub(crate) async fn authorize(
 /// Refuses a CLIENT KILL that names an unknown user.
 pub(crate) fn check_killed_user(context: &RedisContext, filters: &[Bytes]) -> Result<()> {
     let table = context.port.access.table();
-    let mut filters = filters.as_chunks().0.iter();
-    match filters.find(|[filter, name]| is(filter, "user") && user(&table, name).is_none()) {
-        Some([_, name]) => Err(Failure::new(format!("ERR No such user '{}'", shown(name)))),
+    let filter = super::clients::Filter::of_kill(filters)?;
+    match filter.users().find(|name| user(&table, name).is_none()) {
+        Some(name) => Err(Failure::new(format!("ERR No such user '{}'", shown(name)))),
         None => Ok(()),
     }
 }

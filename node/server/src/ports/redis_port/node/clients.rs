@@ -1,5 +1,6 @@
 //! The connections of this node, as other tasks see them: their details and their inboxes.
 
+mod filter;
 mod listing;
 mod shared_message;
 
@@ -21,6 +22,7 @@ use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::copies::WrittenShards;
+pub(crate) use filter::Filter;
 pub(crate) use shared_message::SharedMessage;
 
 /// A client with this many bytes of unsent messages is closed, as in Redis.
@@ -93,6 +95,8 @@ pub(crate) struct Details {
     pub(crate) is_monitor: bool,
     pub(crate) no_evict: bool,
     pub(crate) no_touch: bool,
+    /// Set by CLIENT CAPA. Any node serves writes, so none redirects the client.
+    pub(crate) follows_redirects: bool,
     /// Ends its blocking command.
     pub(crate) interrupt: Option<oneshot::Sender<Interrupt>>,
 }
@@ -140,6 +144,27 @@ impl Delivery {
 impl Details {
     pub(crate) fn is_subscriber(&self) -> bool {
         self.subscriptions != [0; 3]
+    }
+
+    fn flags(&self) -> String {
+        let flags = [
+            ('O', self.is_monitor),
+            ('P', self.is_subscriber()),
+            ('x', self.queued.is_some()),
+            ('b', self.is_blocked),
+            ('t', self.redirect.is_some()),
+            ('e', self.no_evict),
+            ('T', self.no_touch),
+        ];
+        let flags: String = flags
+            .into_iter()
+            .filter_map(|(letter, is_set)| is_set.then_some(letter))
+            .collect();
+        if flags.is_empty() { "N".into() } else { flags }
+    }
+
+    fn capabilities(&self) -> &'static str {
+        if self.follows_redirects { "r" } else { "" }
     }
 }
 

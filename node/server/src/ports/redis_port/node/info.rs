@@ -24,7 +24,7 @@ use counts::{counter_lines, keyspace_lines, known_estimate, rate_lines, wait_for
 
 pub(crate) use counts::{InfoCounts, sample_rates};
 
-/// The reported Redis version: Kelp has the commands of 7.2, and the field TTLs of 7.4.
+/// The reported Redis version. Clients take version 8 to mean its modules too, which Kelp lacks.
 pub(crate) const REDIS_VERSION: &str = "7.4.0";
 
 /// Only `all`, `everything` or their name selects these sections.

@@ -299,6 +299,8 @@ fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
         ("min-replicas-to-write", "0"),
         ("replica-read-only", "no"),
         ("save", ""),
+        ("stream-idmp-duration", "100"),
+        ("stream-idmp-maxsize", "100"),
         ("timeout", "0"),
     ];
     let own = [

@@ -1,7 +1,7 @@
 //! The commands that a connection, a port or the cluster does not take now.
 
 use bytes::Bytes;
-use kelp_raft::{OWN_COMMANDS_FEATURES, OperationRef, REDIS_FEATURES};
+use kelp_raft::{MIGRATION_FEATURES, OperationRef, REDIS_FEATURES};
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::own::once;
@@ -103,8 +103,7 @@ pub(super) fn check(
         check_port(command, arguments, facts.kind)?;
     }
     // A new cluster starts below all these versions. Its commands wait for the first raise.
-    if (REDIS_FEATURES..OWN_COMMANDS_FEATURES).contains(&admission.features)
-        && plan.is_for_own_shard()
+    if (REDIS_FEATURES..MIGRATION_FEATURES).contains(&admission.features) && plan.is_for_own_shard()
     {
         check_features(command, arguments, plan.place, facts.node)?;
     }

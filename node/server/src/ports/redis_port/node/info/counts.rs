@@ -130,11 +130,12 @@ pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights) -> Vec<Str
     };
     let line = |counts: &DatabaseCounts| {
         format!(
-            "db{}:keys={},expires={},avg_ttl={},exact={}",
+            "db{}:keys={},expires={},avg_ttl={},subexpiry={},exact={}",
             counts.database,
             counts.keys,
             counts.expiring_keys,
             counts.ttl_mean.as_millis(),
+            counts.keys_with_expiring_fields,
             u8::from(counts.is_exact)
         )
     };
