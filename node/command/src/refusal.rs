@@ -13,7 +13,7 @@ static PASSWORD_ORIGIN: OnceLock<String> = OnceLock::new();
 const DENIALS: [&str; 2] = ["has no permissions to", "No permissions to"];
 
 /// The start of a quoted command name, and the roles that have the command.
-const ROLES: [(&str, &str); 9] = [
+const ROLES: [(&str, &str); 10] = [
     ("'kelp.status'", "it needs the role metrics or operate"),
     ("'kelp.metrics'", "it needs the role metrics"),
     ("'kelp.slowlog'", "it needs the role metrics"),
@@ -25,6 +25,7 @@ const ROLES: [(&str, &str); 9] = [
     ("'kelp.auth'", "it needs the role admin"),
     ("'kelp.certs'", "it needs the role admin"),
     ("'kelp.audit'", "it needs the role admin"),
+    ("'client|list'", "it needs the role write or admin"),
     ("'acl|", "it needs the role admin"),
 ];
 

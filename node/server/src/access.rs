@@ -35,7 +35,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User, UserId};
 use kelp_raft::{ClusterId, ReadError};
-use kelp_redis::acl::MissingRight;
+use kelp_redis::acl::{MissingRight, with_advice};
 use kelp_seams::{Clock, Executor, Rng};
 use tokio::sync::watch;
 
@@ -97,7 +97,9 @@ impl AccessRefusal {
             Self::NoLogin | Self::WrongLogin => {
                 "login refused: give a user and its password, or the certificate of a user".into()
             }
-            Self::Denied(denial) => denial.detailed_text(user),
+            Self::Denied(missing) => {
+ with_advice(missing.detailed_text(user), missing.command_rule().as_slice())
+}
             Self::Unconfirmed => {
                 "no leader confirms this node's copy of the users; check the credentials or try again"
                     .into()
@@ -130,7 +132,7 @@ pub struct Access {
     logins: Logins,
     refusal_lines: Mutex<RefusalLines>,
     open_clients: Mutex<OpenClients>,
-    refusals: RefusalLog,
+    refusals: Arc<RefusalLog>,
     /// Lets this node's changes take turns, because all but one concurrent change must be repeated.
     changing: tokio::sync::Mutex<()>,
     /// Whether a round has ever succeeded. Until then an empty table may be that of a new member.
@@ -141,6 +143,10 @@ pub struct Access {
 
 impl Access {
     pub(crate) fn new(parts: AccessParts) -> Arc<Self> {
+        let refusals = Arc::new(RefusalLog::new(Arc::clone(&parts.replica.clock)));
+        let of_apply = Arc::clone(&refusals);
+        let raft = &parts.replica.raft;
+        raft.on_script_refusal(move |refusal| of_apply.add_of_script(refusal));
         Arc::new(Self {
             tables: parts.replica.raft.access(),
             logins: Logins::start(
@@ -151,7 +157,7 @@ impl Access {
             ),
             refusal_lines: Mutex::default(),
             open_clients: Mutex::default(),
-            refusals: RefusalLog::default(),
+            refusals,
             changing: tokio::sync::Mutex::default(),
             has_confirmed: AtomicBool::new(false),
             closed_revision: AtomicU64::new(0),

@@ -4,6 +4,7 @@ mod catching_up;
 mod changes;
 mod command_line;
 mod databases;
+mod globs;
 mod matrix;
 mod mixed;
 mod recovery;

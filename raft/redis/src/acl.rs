@@ -1,29 +1,37 @@
 //! Rights in the ACL language of Redis. They apply to all ports.
 //!
-//! [`Rights`] is the parsed form of a user's rules. It checks Redis commands by their row in the
-//! table, and requests of the other protocols by their [`Action`]. It knows no passwords or users.
+//! [`Rights`] is the parsed form of a user's rules, as one or more [`Selector`]s. It checks Redis
+//! commands by their row in the table, and requests of the other protocols by their [`Action`].
+//! It knows no passwords or users.
 //!
 //! Apply checks rights too, so the categories and the key access of data commands are part of the
 //! log format. `testdata/rights.txt` records them.
 
 mod absent;
 mod action;
+mod command_rules;
+mod key_glob;
+mod key_rule;
 mod key_rules;
 mod key_use;
 mod missing;
 mod rights;
 mod scope;
+mod selector;
 mod targets;
 #[cfg(test)]
 mod tests;
 
 pub use action::Action;
-pub use key_rules::{KEY_RULES_MAX, KeyAccess, KeyRule};
+pub use command_rules::COMMAND_RULES_MAX;
+pub use key_rule::{KeyAccess, KeyPattern, KeyRule};
+pub use key_rules::{GLOB_RULES_MAX, KEY_RULES_MAX, ReadFilter, ReadableKeys};
 pub(crate) use key_use::KeyUse;
-pub use missing::MissingRight;
-pub use rights::{COMMAND_RULES_MAX, Denial, Rights, RuleError};
-pub use scope::CHANNEL_RULES_MAX;
+pub use missing::{Denial, MissingRight, ScriptRefusal, with_advice};
+pub use rights::{Rights, RuleError, SELECTORS_MAX};
+pub use scope::{CHANNEL_RULES_MAX, channel_rule};
 pub(crate) use scope::{CHECK_STEPS_MAX, ScopedCall};
+pub use selector::{Selector, StoredSelector};
 pub use targets::{CATEGORIES, in_category, is_free};
 
 use crate::route::NodeCommand::{Acl, Connection};

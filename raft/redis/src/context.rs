@@ -8,6 +8,7 @@ mod options;
 mod pages;
 mod read;
 mod records;
+mod rights;
 mod rows;
 
 use std::cell::{Cell, RefCell};
@@ -17,7 +18,7 @@ use kelp_seams::mutant;
 use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
+use crate::acl::{Denial, Rights, ScriptRefusal};
 use crate::command::Command;
 use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
@@ -79,6 +80,7 @@ pub struct Context<'a> {
     /// The rights of the user; `None` allows everything.
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
+    script_refusals: Vec<ScriptRefusal>,
     pub(crate) slots: Option<&'a SlotCheck>,
     /// The handlers that have begun. Only the reply of the first may go to the output.
     call_count: u8,
@@ -119,6 +121,7 @@ impl<'a> Context<'a> {
             reply_bytes: None,
             rights: None,
             denial: None,
+            script_refusals: Vec::new(),
             slots: None,
             output: None,
         }
@@ -238,6 +241,7 @@ impl<'a> Context<'a> {
             saw_overdue: self.saw_overdue.get(),
             is_over_budget,
             denial: self.denial.take(),
+            script_refusals: std::mem::take(&mut self.script_refusals),
             has_script_flushed: self.effects.has_script_flushed,
             endings: std::mem::take(&mut self.effects.endings),
         })
@@ -268,25 +272,6 @@ impl<'a> Context<'a> {
                 "ERR This Redis command is not allowed from script",
             )),
         }
-    }
-
-    /// The right that the user lacks for a command of a script. Matching channels is charged.
-    pub(crate) fn missing_right(
-        &self,
-        spec: &Spec,
-        arguments: &[Bytes],
-    ) -> Result<Option<MissingRight>> {
-        let (Some(rights), mut steps) = (self.rights, CHECK_STEPS_MAX) else {
-            return Ok(None);
-        };
-        let call = ScopedCall {
-            database: self.database,
-            command: spec.command(),
-            arguments: &self.command_to_check(arguments),
-        };
-        let checked = rights.check_within(call, &mut steps);
-        self.charge(CHECK_STEPS_MAX - steps)?;
-        Ok(checked.err())
     }
 
     /// Charges work that is not a read or write of rows. Call it before allocating or looping.
@@ -402,14 +387,7 @@ impl<'a> Context<'a> {
 
     fn run_request(&mut self, request: &Request) -> Result<Reply> {
         if let Some(rights) = self.rights {
-            let mut steps = CHECK_STEPS_MAX;
-            let known = self.request_to_check(request);
-            let checked = rights.check_request_within(self.database, &known, &mut steps);
-            self.charge(CHECK_STEPS_MAX - steps)?;
-            if let Err(missing) = checked {
-                self.denial = Some(missing.to_denial());
-                return Err(missing.error(rights.user()));
-            }
+            self.check_rights(rights, request)?;
         }
         if let Some(slots) = self.slots {
             slots.begin(self.database, &self.request_to_check(request))?;

@@ -91,7 +91,7 @@ impl Glob {
 }
 
 /// The rest of the pattern if its first element matches the byte.
-fn match_element(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+pub(crate) fn match_element(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
         [] => None,
         [b'?', rest @ ..] => Some(rest),

@@ -399,6 +399,16 @@ impl ApplierJob {
                 self.published.slot_guard.add_applied(check, violation);
             }
         }
+        for (node, refusal) in entries
+            .iter()
+            .flat_map(|done| &done.effects.script_refusals)
+        {
+            if is_own(*node)
+                && let Some(listener) = &*self.published.on_script_refusal.lock()
+            {
+                listener(refusal);
+            }
+        }
         // Rights are published before the data, so that no view is newer than the table that
         // guards it. The counters follow the data, because they promise that a view has it.
         self.published.publish_rules(&self.entries);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kelp_redis::acl::ScriptRefusal;
 use kelp_seams::{Clock, Executor};
 use kelp_state::access::AccessTable;
 use kelp_state::shard::{ShardState, SlotGuard};
@@ -15,6 +16,8 @@ use super::throttle::Throttle;
 use super::write_volume::WriteVolume;
 use crate::base::lock::Lock;
 
+type RefusalListener = Box<dyn Fn(&ScriptRefusal) + Send>;
+
 /// The job writes each part, and the replica reads it.
 pub(crate) struct Published {
     /// This channel changes only with its value, because every connection waits on it.
@@ -24,6 +27,7 @@ pub(crate) struct Published {
     pub(crate) counts: Arc<StateCounts>,
     pub(crate) ranges: Ranges,
     pub(crate) large_replies: Lock<LargeReplies>,
+    pub(crate) on_script_refusal: Lock<Option<RefusalListener>>,
     pub(crate) shards: watch::Sender<Option<Arc<ShardState>>>,
     /// Whether nothing is applied until the node has restarted, as a member of another group.
     pub(crate) is_halted: watch::Sender<bool>,
@@ -47,6 +51,7 @@ impl Published {
             counts: Arc::new(counts),
             ranges: Ranges::spawn(executor),
             large_replies: Lock::default(),
+            on_script_refusal: Lock::default(),
             shards: watch::Sender::default(),
             is_halted: watch::Sender::default(),
             slot_guard: Arc::default(),

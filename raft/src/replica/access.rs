@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_redis::acl::ScriptRefusal;
 use kelp_state::access::AccessTable;
 
 use tokio::sync::watch;
@@ -19,6 +20,12 @@ impl Raft {
     /// The number of the next audit record. A view that is taken later has all earlier ones.
     pub fn audit_end(&self) -> watch::Receiver<u64> {
         self.inner.published.audit_end.subscribe()
+    }
+
+    /// Sets the function that receives the refusals within the scripts that this node has proposed.
+    /// It runs on the applier's thread, and must not block.
+    pub fn on_script_refusal(&self, listener: impl Fn(&ScriptRefusal) + Send + 'static) {
+        *self.inner.published.on_script_refusal.lock() = Some(Box::new(listener));
     }
 
     /// The applied feature version.

@@ -33,6 +33,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         _ => format!("scripts/checks/{name}"),
     },
     scripts: &[
+        script("acl-rules KELP [OPTIONS]", "The decisions on ACL lines, beside Redis and Valkey"),
         script("arm64 KELP", "The golden logs and a mixed cluster, built for arm64, under qemu"),
         script("backups KELP [--gigabytes N]", "Backups to an S3 server, and RDB files in Redis and Valkey"),
         script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use kelp_command::Failure;
-use kelp_redis::acl::{KeyAccess, KeyRule, Rights};
+use kelp_redis::acl::{KeyAccess, KeyPattern, KeyRule, Rights, channel_rule};
 
 /// Release 0.2.0 does not know this rule.
 pub(super) const ALL_DATABASES: &str = "alldbs";
@@ -64,7 +64,7 @@ pub(super) struct RightsArgs {
     /// whole DNS name, URI or email address in it; may be repeated
     #[arg(long = "certificate", value_name = "NAME")]
     certificates: Vec<String>,
-    /// Rules of the ACL language, such as '-flushall %R~logs:*'; applied after the roles
+    /// Rules of the ACL language, such as '-flushall %R~*:log (+get ~app:*)'; applied after the roles
     #[arg(long = "rules", value_name = "RULES", allow_hyphen_values = true)]
     raw: Vec<String>,
 }
@@ -78,13 +78,14 @@ impl RightsArgs {
         resets.map(str::to_owned).collect()
     }
 
-    /// The rules for these flags. Roles replace all former rights on commands, keys and channels.
+    /// The rules for these flags. Roles replace all former rights on commands, keys and channels,
+    /// and all selectors.
     pub(super) fn rules(&self) -> Result<Vec<String>, Failure> {
         let mut ordered = self.roles.clone();
         ordered.sort_unstable();
         let mut rules = Vec::new();
         if !ordered.is_empty() {
-            rules.extend(["resetkeys", "-@all"].map(str::to_owned));
+            rules.extend(["clearselectors", "resetkeys", "-@all"].map(str::to_owned));
         }
         rules.extend(self.key_rules()?);
         let of_roles = ordered.iter().flat_map(|role| role.rules().split(' '));
@@ -139,8 +140,14 @@ impl RightsArgs {
 
     fn key_rules(&self) -> Result<Vec<String>, Failure> {
         let has = |role| self.roles.contains(&role);
-        let prefixes = self.prefixes.iter().map(|text| (text.as_bytes(), true));
-        let keys = self.keys.iter().map(|text| (text.as_bytes(), false));
+        let prefixes = self
+            .prefixes
+            .iter()
+            .map(|text| (text.as_bytes(), KeyPattern::Prefix));
+        let keys = self
+            .keys
+            .iter()
+            .map(|text| (text.as_bytes(), KeyPattern::Single));
         let mut limits: Vec<_> = prefixes.chain(keys).collect();
         let has_keys = (has(Role::Read) || has(Role::Write)) && !has(Role::Admin);
         match (has_keys, limits.is_empty()) {
@@ -162,17 +169,17 @@ impl RightsArgs {
                 ));
             }
             (true, false) => {}
-            (true, true) => limits.push((&[], true)),
+            (true, true) => limits.push((&[], KeyPattern::Prefix)),
         }
         let access = if has(Role::Write) {
             KeyAccess::ReadWrite
         } else {
             KeyAccess::Read
         };
-        let rules = limits.into_iter().map(|(key, is_prefix)| KeyRule {
+        let rules = limits.into_iter().map(|(key, pattern)| KeyRule {
             access,
             key: Bytes::copy_from_slice(key),
-            is_prefix,
+            pattern,
         });
         Ok(rules.map(|rule| rule.to_string()).collect())
     }
@@ -180,12 +187,7 @@ impl RightsArgs {
 
 /// The rule for the channels with this prefix; `None` if no rule can spell it, as with a space.
 fn channels_with_prefix(prefix: &str) -> Option<String> {
-    let mut rule = "&".to_owned();
-    for character in prefix.chars() {
-        rule.extend(r"*?[\".contains(character).then_some('\\'));
-        rule.push(character);
-    }
-    rule.push('*');
+    let rule = channel_rule(prefix) + "*";
     let is_valid = Rights::none("").apply(rule.as_bytes()).is_ok();
     is_valid.then_some(rule)
 }

@@ -418,6 +418,8 @@ fn cells(user: &UserInfo) -> [String; 8] {
             .as_deref()
             .unwrap_or(ALL_DATABASES)
             .to_owned(),
-        user.commands.clone(),
+        [std::slice::from_ref(&user.commands), &user.selectors]
+            .concat()
+            .join(" "),
     ]
 }

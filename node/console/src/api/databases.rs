@@ -2,7 +2,6 @@
 
 use axum::response::Response;
 use kelp_redis::DATABASE_COUNT;
-use kelp_redis::acl::KeyAccess;
 use kelp_server::ports::administration::DatabaseSize;
 use serde::Serialize;
 
@@ -20,11 +19,7 @@ pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
     call.request.query()?.finish()?;
     let (mut databases, complete) = call.api.parts.services.measure_databases().await;
     let rights = call.rights()?;
-    databases.retain(|size| {
-        size.db < DATABASE_COUNT
-            && rights.allow_all_keys(KeyAccess::Read)
-            && rights.check_database(size.db).is_ok()
-    });
+    databases.retain(|size| size.db < DATABASE_COUNT && rights.read_all_keys_in(size.db));
     Ok(json_response(&Databases {
         databases,
         complete,

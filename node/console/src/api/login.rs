@@ -4,7 +4,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
 use kelp_raft::access::Credential;
-use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_redis::acl::{Action, KeyAccess, Rights, Selector};
 use kelp_server::access::{AccessRefusal, RightsCheck};
 use kelp_server::ports::http::client;
 use serde::{Deserialize, Serialize};
@@ -54,16 +54,17 @@ pub(super) struct Permissions {
 
 impl Caller {
     pub(super) fn new(rights: &Rights, session: bool) -> Self {
-        let has_keys = |access| {
-            let mut rules = rights.key_rules().iter();
-            rules.any(|rule| rule.access == access || rule.access == KeyAccess::ReadWrite)
+        let has_keys = |action, access| {
+            let selectors = rights.selectors().filter(|own| own.allow(action));
+            let mut rules = selectors.flat_map(Selector::key_rules);
+            rules.any(|rule| rule.access.includes(access))
         };
         let may = Permissions {
             metrics: rights.allow(Action::Metrics),
             status: rights.allow(Action::Status),
             slow: rights.allow(Action::SlowLog),
-            read: rights.allow(Action::Get) && has_keys(KeyAccess::Read),
-            write: rights.allow(Action::Set) && has_keys(KeyAccess::Write),
+            read: has_keys(Action::Get, KeyAccess::Read),
+            write: has_keys(Action::Set, KeyAccess::Write),
             operate: rights.allow(Action::Members),
         };
         Self {

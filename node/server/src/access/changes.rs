@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
 use kelp_raft::shard::{FIRST_SHARD, SharedTable};
-use kelp_raft::{ACCESS_FEATURES, Command, EXACT_FEATURES, Operation, ReplyStatus};
+use kelp_raft::{
+    ACCESS_FEATURES, Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus,
+};
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use kelp_seams::ColdSort;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -34,9 +36,6 @@ const ENABLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest description in an audit record, which bounds each kind of record to about 20 MB.
 const DESCRIPTION_BYTES_MAX: usize = 2_048;
-
-/// The changes that wait for [`EXACT_FEATURES`], as an error names them.
-const REMOVALS: &str = "removals of a user's certificate from an open cluster";
 
 /// The client that causes a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,9 +144,13 @@ impl Access {
         while Instant::now() < until {
             let table = self.authorize(actor, check).await?;
             let change = derive(&table)?;
-            self.wait_for_features(change.needed_features()).await?;
+            match change.needed_features() {
+                version @ MIGRATION_FEATURES.. => self.wait_for_features_of_all(version).await?,
+                version => self.wait_for_features(version).await?,
+            }
             if table.is_legacy_on() && !table.certificates_lost_by(&change).is_empty() {
-                self.wait_until_removals_are_remembered().await?;
+                // Below it, shard 0 would make a removed certificate `legacy`.
+                self.wait_for_features_of_all(EXACT_FEATURES).await?;
             }
             let now = self.parts.replica.raft.now();
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
@@ -361,17 +364,18 @@ impl Access {
         bytes
     }
 
-    /// Below this feature version, shard 0 would make a removed certificate `legacy`.
-    async fn wait_until_removals_are_remembered(&self) -> Result<(), AccessError> {
-        self.wait_for_features(EXACT_FEATURES).await?;
+    /// Like `wait_for_features`, also for shard 0, which is raised after all others.
+    async fn wait_for_features_of_all(&self, version: u32) -> Result<(), AccessError> {
+        self.wait_for_features(version).await?;
         let (replica, shard) = (&self.parts.replica, FIRST_SHARD);
-        let has_version = &|report: &ShardReport| report.features >= EXACT_FEATURES;
+        let has_version = &|report: &ShardReport| report.features >= version;
         if replica.raft.group() == shard || replica.shards.find(shard, has_version).await.is_some()
         {
             return Ok(());
         }
         Err(AccessError::Unavailable(format!(
-            "{REMOVALS} need feature version {EXACT_FEATURES}, and no node of shard 0 reports it"
+            "{} need feature version {version}, and no node of shard 0 reports it",
+            subject_of(version)
         )))
     }
 
@@ -391,14 +395,7 @@ impl Access {
                 "this node has not reached feature version {version} yet; try again"
             )));
         }
-        let subject = match version {
-            ACCESS_FEATURES => "users and revocations",
-            EXACT_FEATURES => REMOVALS,
-            kelp_raft::SLOT_RULE_FEATURES | kelp_raft::SHARD_FEATURES => {
-                "the commands of `kelp shard`"
-            }
-            _ => "rules that limit channels or databases",
-        };
+        let subject = subject_of(version);
         Err(AccessError::Unavailable(format!(
             "{subject} need feature version {version}, which starts once all members are upgraded \
              and reachable: {}",
@@ -430,6 +427,17 @@ pub(crate) async fn enable_if_required(access: Arc<Access>) {
             tracing::debug!(?error, "authentication is not turned on yet");
             sleep(ENABLE_PAUSE).await;
         }
+    }
+}
+
+/// What waits for a feature version, as an error names it.
+fn subject_of(version: u32) -> &'static str {
+    match version {
+        ACCESS_FEATURES => "users and revocations",
+        EXACT_FEATURES => "removals of a user's certificate from an open cluster",
+        MIGRATION_FEATURES => "selectors, glob patterns of keys and rules with a first argument",
+        kelp_raft::SLOT_RULE_FEATURES | kelp_raft::SHARD_FEATURES => "the commands of `kelp shard`",
+        _ => "rules that limit channels or databases",
     }
 }
 

@@ -2,12 +2,13 @@
 //!
 //! No error or description made here contains a password or its hash.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::access::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User};
-use kelp_redis::acl::{CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, Rights};
+use kelp_redis::acl::{CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, Rights, RuleError};
 use kelp_redis::arguments::shown;
 
 use super::certificate_users::is_whole_name;
@@ -62,7 +63,8 @@ impl UserEdit {
         if rules.len() > RULES_MAX {
             return Err(format!("One change has at most {RULES_MAX} rules"));
         }
-        let steps = rules.iter().map(|rule| Step::parse(rule.as_ref()));
+        let rules = join_selectors(rules.iter().map(AsRef::as_ref))?;
+        let steps = rules.iter().map(|rule| Step::parse(rule));
         let edit = Self {
             name: name.to_owned(),
             steps: steps.collect::<Result<_, _>>()?,
@@ -139,18 +141,9 @@ impl Step {
                 Self::RemoveCertificate(parse_certificate(&rule[7..])?)
             }
             _ => {
-                let step = Self::Right(Bytes::copy_from_slice(rule));
                 let valid = Rights::none("").apply(rule);
-                // A word without a sign may be a password that lacks its `>`.
-                let has_sign = rule.first().is_some_and(|sign| b"+-~%(&".contains(sign))
-                    || lower.starts_with("db=");
-                let name = if has_sign {
-                    step.describe()
-                } else {
-                    "...".into()
-                };
-                valid.map_err(|error| modifier_error(&name, &error.to_string()))?;
-                step
+                valid.map_err(|error| invalid_right(rule, error))?;
+                Self::Right(Bytes::copy_from_slice(rule))
             }
         })
     }
@@ -222,6 +215,47 @@ impl Step {
         }
         Ok(())
     }
+}
+
+/// Makes one rule of the words from `(` to `)`, as Redis does.
+fn join_selectors<'a>(
+    mut words: impl Iterator<Item = &'a [u8]>,
+) -> Result<Vec<Cow<'a, [u8]>>, String> {
+    let mut rules = Vec::new();
+    while let Some(first) = words.next() {
+        let mut rule = Cow::Borrowed(first);
+        while rule.starts_with(b"(") && !rule.ends_with(b")") {
+            let Some(word) = words.next() else {
+                let start = first[1..].split(u8::is_ascii_whitespace).next();
+                let start = without_secret(start.unwrap_or_default());
+                return Err(format!(
+                    "Unmatched parenthesis in acl selector starting at '({start}'."
+                ));
+            };
+            rule.to_mut().extend(b" ".iter().chain(word));
+        }
+        rules.push(rule);
+    }
+    Ok(rules)
+}
+
+fn invalid_right(rule: &[u8], error: RuleError) -> String {
+    let name = match rule {
+        [b'(', text @ .., b')'] => {
+            let words = text.split(u8::is_ascii_whitespace);
+            let words: Vec<_> = words.map(without_secret).collect();
+            shown(format!("({})", words.join(" ")).as_bytes()).into_owned()
+        }
+        _ => without_secret(rule).into_owned(),
+    };
+    modifier_error(&name, &error.to_string())
+}
+
+/// A word without the sign of a right may be a password, also one that lacks its `>`.
+fn without_secret(word: &[u8]) -> Cow<'_, str> {
+    let has_sign = word.first().is_none_or(|sign| b"+-~%&".contains(sign))
+        || word.to_ascii_lowercase().starts_with(b"db=");
+    if has_sign { shown(word) } else { "...".into() }
 }
 
 /// A user before its first rule, and after `reset`. As in Redis 7, it has no channels.

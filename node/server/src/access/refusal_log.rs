@@ -2,7 +2,11 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+
+use kelp_redis::Outcome;
+use kelp_redis::acl::ScriptRefusal;
+use kelp_seams::Clock;
 
 use super::{Access, AccessRefusal, Peer};
 use crate::base::lock::lock;
@@ -16,8 +20,8 @@ const GROUP_MILLIS: u64 = 60_000;
 /// Stands for a name that no user has, which may be a password.
 const UNKNOWN_USER: &str = "(unknown)";
 
-#[derive(Default)]
 pub(crate) struct RefusalLog {
+    clock: Arc<dyn Clock>,
     /// The number of the next entry, and the entries, newest first.
     state: Mutex<(u64, VecDeque<RefusalEntry>)>,
 }
@@ -32,9 +36,8 @@ pub(crate) struct RefusalEntry {
     /// The command, or the start of the key.
     pub(crate) object: String,
     pub(crate) user: String,
-    pub(crate) port: &'static str,
-    /// The client of the last one.
-    pub(crate) address: SocketAddr,
+    /// The port and the client of the last one. `None` within a script: the log has no addresses.
+    pub(crate) client: Option<(&'static str, SocketAddr)>,
     /// The Unix times of the first and the last one.
     pub(crate) first_millis: u64,
     pub(crate) last_millis: u64,
@@ -43,6 +46,14 @@ pub(crate) struct RefusalEntry {
 impl Access {
     pub(crate) fn refusals(&self) -> &RefusalLog {
         &self.refusals
+    }
+
+    /// Keeps the refusals within the scripts of a request whose reply comes from a view.
+    #[inline]
+    pub(crate) fn log_script_refusals(&self, outcome: &Outcome) {
+        for refusal in &outcome.script_refusals {
+            self.refusals.add_of_script(refusal);
+        }
     }
 
     /// Keeps a refusal of a user, or of a login with the name `user`.
@@ -55,15 +66,14 @@ impl Access {
         };
         let user = str::from_utf8(user).ok();
         let user = user.filter(|name| self.table().user(name).is_some());
-        let now = self.parts.replica.clock.wall().get();
+        let now = self.refusals.clock.wall().get();
         self.refusals.add(RefusalEntry {
             number: 0,
             count: 1,
             reason,
             object,
             user: user.unwrap_or(UNKNOWN_USER).to_owned(),
-            port: peer.port.label(),
-            address: peer.address,
+            client: Some((peer.port.label(), peer.address)),
             first_millis: now,
             last_millis: now,
         });
@@ -71,6 +81,13 @@ impl Access {
 }
 
 impl RefusalLog {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self {
+            clock,
+            state: Mutex::default(),
+        }
+    }
+
     /// Up to `count` entries, newest first.
     pub(crate) fn newest(&self, count: usize) -> Vec<RefusalEntry> {
         lock(&self.state).1.iter().take(count).cloned().collect()
@@ -80,11 +97,27 @@ impl RefusalLog {
         lock(&self.state).1.clear();
     }
 
+    #[cold]
+    pub(super) fn add_of_script(&self, refusal: &ScriptRefusal) {
+        let now = self.clock.wall().get();
+        self.add(RefusalEntry {
+            number: 0,
+            count: 1,
+            reason: refusal.reason,
+            object: refusal.object.clone(),
+            user: refusal.user.clone(),
+            client: None,
+            first_millis: now,
+            last_millis: now,
+        });
+    }
+
     fn add(&self, mut entry: RefusalEntry) {
+        let port = |entry: &RefusalEntry| entry.client.map(|(port, _)| port);
         let (next_number, entries) = &mut *lock(&self.state);
         let equal = entries.iter().position(|old| {
-            (old.reason, &old.object, &old.user, old.port)
-                == (entry.reason, &entry.object, &entry.user, entry.port)
+            (old.reason, &old.object, &old.user, port(old))
+                == (entry.reason, &entry.object, &entry.user, port(&entry))
                 && old.last_millis.abs_diff(entry.last_millis) < GROUP_MILLIS
         });
         if let Some(old) = equal.and_then(|at| entries.remove(at)) {
@@ -101,6 +134,8 @@ impl RefusalLog {
 
 #[cfg(test)]
 mod tests {
+    use kelp_seams::ManualClock;
+
     use super::*;
 
     fn add(log: &RefusalLog, key: usize, millis: u64) {
@@ -110,8 +145,7 @@ mod tests {
             reason: "key",
             object: key.to_string(),
             user: "app".into(),
-            port: "redis",
-            address: ([127, 0, 0, 1], 1).into(),
+            client: None,
             first_millis: millis,
             last_millis: millis,
         });
@@ -119,7 +153,7 @@ mod tests {
 
     #[test]
     fn equal_refusals_within_a_minute_share_an_entry() {
-        let log = RefusalLog::default();
+        let log = RefusalLog::new(Arc::new(ManualClock::new()));
         for (key, millis) in [(7, 0), (8, 1), (7, 2), (8, 1 + GROUP_MILLIS)] {
             add(&log, key, millis);
         }
@@ -131,7 +165,7 @@ mod tests {
 
     #[test]
     fn only_the_newest_entries_are_kept() {
-        let log = RefusalLog::default();
+        let log = RefusalLog::new(Arc::new(ManualClock::new()));
         (0..=ENTRIES_MAX).for_each(|key| add(&log, key, 0));
         let entries = log.newest(usize::MAX);
         assert_eq!(entries.len(), ENTRIES_MAX);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessChange, AccessTable, Credential, Revocation, User, UserId};
-use kelp_raft::{ClusterId, EXACT_FEATURES};
+use kelp_raft::{ClusterId, MIGRATION_FEATURES};
 use kelp_redis::table;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -33,6 +33,11 @@ const GRANTS: &[&str] = &[
     "&*",
     "&a*",
     "db=0",
+    "~*b",
+    "%R~[ab]",
+    "(+get ~?)",
+    "(+@all ~*b &b db=0)",
+    "+select|0",
 ];
 
 const REMOVALS: &[&str] = &[
@@ -55,6 +60,9 @@ const REMOVALS: &[&str] = &[
     "-get",
     "-select",
     "-client",
+    "-@connection",
+    "-auth",
+    "clearselectors",
 ];
 
 /// The last one needs only a user.
@@ -66,6 +74,7 @@ const PROBES: &[&str] = &[
     "publish b m",
     "select 1",
     "client id",
+    "client list",
     "acl setuser eve",
     "ping",
 ];
@@ -118,8 +127,8 @@ fn execute(table: &mut AccessTable, change: &Change) {
         })),
         Change::Close => Some(AccessChange::Enable),
     };
-    if let Some(change) = change.filter(|own| table.check(own, 0, EXACT_FEATURES).is_ok()) {
-        table.change(change, 0, EXACT_FEATURES);
+    if let Some(change) = change.filter(|own| table.check(own, 0, MIGRATION_FEATURES).is_ok()) {
+        table.change(change, 0, MIGRATION_FEATURES);
     }
 }
 
@@ -190,4 +199,17 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn the_error_about_a_selector_shows_no_password() {
+    let error = |rules: &[&str]| UserEdit::parse(b"ann", rules).err().unwrap();
+    assert_eq!(
+        error(&["(+get", ">secret", "secret)"]),
+        "Error in ACL SETUSER modifier '(+get ... ...)': Syntax error"
+    );
+    assert_eq!(
+        error(&["(+get >secret", ">secret"]),
+        "Unmatched parenthesis in acl selector starting at '(+get'."
+    );
 }

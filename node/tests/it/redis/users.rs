@@ -9,7 +9,7 @@ mod revocation;
 use super::*;
 
 const WRONG_LOGIN: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
-const NO_KEY: &str = "-NOPERM No permissions to access a key";
+const NO_KEY: &str = "-NOPERM No permissions to access a key; it needs the rule %R~k";
 
 fn with_logins() -> ClusterOptions {
     ClusterOptions::with(|options| options.logins = true)

@@ -1,15 +1,17 @@
 //! The commands and categories of Redis and Valkey that Kelp lacks.
 //!
-//! The usual rules of a Redis user forbid some of them, so such a rule is accepted. It is stored too,
+//! The usual rules of a Redis user name some of them, so such a rule is accepted. It is stored too,
 //! and holds once a later version has the command. Any other unknown name is refused: a misspelt
 //! `-flushal` must not leave FLUSHALL allowed.
 
 const NAMES: &str = "bgrewriteaof bgsave clusterscan commandlog debug failover hotkeys migrate psync \
     replconf replicaof restore-asking save sentinel sflush shutdown slaveof sync trimslots \
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim \
+    arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset \
+    arnext arop arring arscan arseek arset \
     client|import-source config|rewrite latency|graph memory|malloc-stats memory|purge \
     module|load module|loadex module|unload \
-    @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk";
+    @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk";
 
 const CLUSTER_SUBCOMMANDS: &str = "addslots addslotsrange bumpepoch cancelslotmigrations \
     count-failure-reports delslots delslotsrange failover flushslot flushslots forget \

@@ -70,4 +70,6 @@ actions! {
     Certs = "kelp.certs" ["admin" "dangerous"];
     /// Reads the audit records.
     Audit = "kelp.audit" ["admin" "dangerous"];
+    /// Sees the connections of other users in CLIENT LIST.
+    ListClients = "client|list" [];
 }

@@ -1,128 +1,29 @@
-//! The keys that a user may read and write: single keys and prefixes.
-//!
-//! Other glob patterns are refused, because a scan or a range delete cannot be checked against them.
+//! The keys that a user may read and write: single keys, prefixes and glob patterns.
 
-use std::fmt::{self, Write};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::ColdSort;
 use kelp_wire::key_after_prefix;
 
-use super::RuleError;
+use super::key_glob::{ELEMENTS_MAX, KeyGlob};
+use super::{KeyAccess, KeyPattern, KeyRule, RuleError};
 
 /// The most key rules of a user. Each key of a request is compared with them in turn.
 pub const KEY_RULES_MAX: usize = 256;
 
-/// The longest key or prefix in a rule. Names of tenants and tables are far shorter.
-const KEY_BYTES_MAX: usize = 1_024;
+/// The most of them that are glob patterns. Each can take a step for each byte of a key.
+pub const GLOB_RULES_MAX: usize = 64;
 
-/// What is done with a key. The numbers are part of the stored form of a user.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum KeyAccess {
-    /// Its value is returned or compared.
-    Read = 1,
-    /// It is changed or removed.
-    Write = 2,
-    /// Both.
-    ReadWrite = 3,
-}
+/// The keys from the first up to the second, which is excluded.
+type KeyRange = (Bytes, Option<Bytes>);
 
-impl KeyAccess {
-    /// The access with this number.
-    pub const fn from_number(number: u8) -> Option<Self> {
-        match number {
-            1 => Some(Self::Read),
-            2 => Some(Self::Write),
-            3 => Some(Self::ReadWrite),
-            _ => None,
-        }
-    }
-
-    const fn includes(self, other: Self) -> bool {
-        self as u8 & other as u8 == other as u8
-    }
-}
-
-/// One rule such as `~a:*` or `%R~k`. It is displayed in that form.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyRule {
-    /// What it allows.
-    pub access: KeyAccess,
-    /// The key or the prefix.
-    pub key: Bytes,
-    /// Whether it covers all keys that start with `key`.
-    pub is_prefix: bool,
-}
-
-impl KeyRule {
-    /// Parses a rule that starts with `~` or `%`.
-    pub(super) fn parse(rule: &[u8]) -> Result<Self, RuleError> {
-        let tilde = rule.iter().position(|byte| *byte == b'~');
-        let (access, pattern) = rule.split_at(tilde.ok_or(RuleError::Syntax)?);
-        let access = match &access.to_ascii_uppercase()[..] {
-            b"%R" => KeyAccess::Read,
-            b"%W" => KeyAccess::Write,
-            b"" | b"%RW" | b"%WR" => KeyAccess::ReadWrite,
-            _ => return Err(RuleError::Syntax),
-        };
-        let (mut key, mut rest) = (Vec::new(), &pattern[1..]);
-        while !matches!(rest, [] | [b'*']) {
-            let (byte, length) = match rest {
-                [b'\\', b'x', high, low, ..] => (hex_byte(*high, *low)?, 4),
-                [b'\\', byte, ..] => (*byte, 2),
-                [b'*' | b'?' | b'[' | b'\\', ..] => return Err(RuleError::Pattern),
-                _ => (rest[0], 1),
-            };
-            key.push(byte);
-            rest = &rest[length..];
-        }
-        if key.len() > KEY_BYTES_MAX {
-            return Err(RuleError::TooLong(KEY_BYTES_MAX));
-        }
-        Ok(Self {
-            access,
-            key: key.into(),
-            is_prefix: !rest.is_empty(),
-        })
-    }
-
-    #[inline]
-    fn covers(&self, key: &[u8]) -> bool {
-        let fits = key.len() == self.key.len() || (self.is_prefix && key.len() > self.key.len());
-        // Prefixes are short: this loop takes a third of the instructions of `memcmp`.
-        fits && std::iter::zip(&self.key[..], key).all(|(own, other)| own == other)
-    }
-}
-
-impl fmt::Display for KeyRule {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self.access {
-            KeyAccess::Read => "%R~",
-            KeyAccess::Write => "%W~",
-            KeyAccess::ReadWrite => "~",
-        })?;
-        for chunk in self.key.utf8_chunks() {
-            for character in chunk.valid().chars() {
-                if character.is_control() || character.is_whitespace() {
-                    write_hex(formatter, character.to_string().as_bytes())?;
-                    continue;
-                }
-                if matches!(character, '*' | '?' | '[' | '\\') {
-                    formatter.write_char('\\')?;
-                }
-                formatter.write_char(character)?;
-            }
-            write_hex(formatter, chunk.invalid())?;
-        }
-        formatter.write_str(if self.is_prefix { "*" } else { "" })
-    }
-}
-
-/// The key rules of a user. Invariant: no two rules have the same key and kind.
+/// The key rules of a selector. Invariant: no two rules have the same key and kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KeyRules {
     rules: Vec<KeyRule>,
+    /// The glob patterns, each with the position of its rule.
+    globs: Vec<(usize, Arc<KeyGlob>)>,
     /// The bits of the access that all keys have.
     on_all: u8,
 }
@@ -132,13 +33,25 @@ impl KeyRules {
         &self.rules
     }
 
+    #[inline]
+    pub(super) fn glob_count(&self) -> usize {
+        self.globs.len()
+    }
+
     pub(super) fn add(&mut self, mut rule: KeyRule) -> Result<(), RuleError> {
-        let is_same = |own: &KeyRule| own.key == rule.key && own.is_prefix == rule.is_prefix;
+        let is_same = |own: &KeyRule| own.key == rule.key && own.pattern == rule.pattern;
         let same = self.rules.iter().position(is_same);
         if same.is_none() && self.rules.len() >= KEY_RULES_MAX {
             return Err(RuleError::TooMany(KEY_RULES_MAX));
         }
-        if rule.is_prefix && rule.key.is_empty() {
+        if same.is_none() && rule.pattern == KeyPattern::Glob {
+            if self.globs.len() >= GLOB_RULES_MAX {
+                return Err(RuleError::TooMany(GLOB_RULES_MAX));
+            }
+            let glob = KeyGlob::new(&rule.glob()).ok_or(RuleError::LongGlob(ELEMENTS_MAX))?;
+            self.globs.push((self.rules.len(), Arc::new(glob)));
+        }
+        if rule.pattern == KeyPattern::Prefix && rule.key.is_empty() {
             self.on_all |= rule.access as u8;
         }
         match same {
@@ -158,7 +71,7 @@ impl KeyRules {
         self.on_all & access as u8 == access as u8
     }
 
-    /// Read and write may come from different rules.
+    /// Read and write may come from different keys and prefixes. A glob must give both, as in Redis.
     #[inline]
     pub(super) fn allow(&self, key: &[u8], access: KeyAccess) -> bool {
         let mut missing = access as u8 & !self.on_all;
@@ -167,59 +80,116 @@ impl KeyRules {
             match rules.next() {
                 Some(rule) if rule.covers(key) => missing &= !(rule.access as u8),
                 Some(_) => {}
-                None => return false,
+                None => return self.allow_by_glob(key, access),
             }
         }
         true
     }
 
-    /// Whether the rules cover all keys from `start` up to `end`, which is excluded.
+    #[inline(never)]
+    fn allow_by_glob(&self, key: &[u8], access: KeyAccess) -> bool {
+        self.globs(access).any(|glob| glob.matches(key))
+    }
+
+    /// Whether the rules cover all keys from `start` up to `end`, which is excluded. A glob covers
+    /// the range only if its keys share a start that makes each of them match.
     pub(super) fn allow_range(&self, start: &[u8], end: Option<&[u8]>, access: KeyAccess) -> bool {
         if access == KeyAccess::ReadWrite {
             return self.allow_range(start, end, KeyAccess::Read)
                 && self.allow_range(start, end, KeyAccess::Write);
         }
+        let reaches_end = |after: &Bytes| end.is_some_and(|end| end <= &after[..]);
+        let covers = |(first, after): &KeyRange| {
+            &first[..] <= start && after.as_ref().is_none_or(reaches_end)
+        };
+        let mut shared = self
+            .globs(access)
+            .filter_map(|glob| glob.deciding_start(start));
         self.allow_all(access)
             || end.is_some_and(|end| end <= start)
-            || self.ranges(access).iter().any(|(first, after)| {
-                let reaches_end = |after: &Bytes| end.is_some_and(|end| end <= &after[..]);
-                &first[..] <= start && after.as_ref().is_none_or(reaches_end)
-            })
+            || merged(self.ranges(access).collect()).iter().any(covers)
+            || shared.any(|prefix| key_after_prefix(prefix).as_ref().is_none_or(reaches_end))
     }
 
-    /// The half-open ranges with this access: in order, and neither overlapping nor adjacent.
-    pub(super) fn ranges(&self, access: KeyAccess) -> Vec<(Bytes, Option<Bytes>)> {
-        let mut rules: Vec<_> = self.rules.iter().collect();
-        rules.retain(|rule| rule.access.includes(access));
-        rules.cold_sort_by_key(|rule| &rule.key);
-        let mut ranges: Vec<(Bytes, Option<Bytes>)> = Vec::new();
-        for rule in rules {
-            let after = if rule.is_prefix {
-                key_after_prefix(&rule.key)
-            } else {
-                Some([&rule.key[..], &[0]].concat().into())
+    fn globs(&self, access: KeyAccess) -> impl Iterator<Item = &KeyGlob> {
+        let globs = self.globs.iter();
+        let allowing = globs.filter(move |(at, _)| self.rules[*at].access.includes(access));
+        allowing.map(|(_, glob)| &**glob)
+    }
+
+    /// The ranges of the keys and prefixes with this access.
+    fn ranges(&self, access: KeyAccess) -> impl Iterator<Item = KeyRange> {
+        let rules = self.rules.iter();
+        let allowing = rules.filter(move |rule| rule.access.includes(access));
+        allowing.filter_map(|rule| {
+            let after = match rule.pattern {
+                KeyPattern::Single => Some([&rule.key[..], &[0]].concat().into()),
+                KeyPattern::Prefix => key_after_prefix(&rule.key),
+                KeyPattern::Glob => return None,
             };
-            match ranges.last_mut() {
-                Some((_, None)) => {}
-                Some((_, end)) if end.as_ref() >= Some(&rule.key) => {
-                    *end = after.and_then(|after| end.take().max(Some(after)));
-                }
-                _ => ranges.push((rule.key.clone(), after)),
+            Some((rule.key.clone(), after))
+        })
+    }
+}
+
+/// The keys of one database that a listing may show. It visits the ranges, and filters their keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadableKeys {
+    /// Half-open, in order, and neither overlapping nor adjacent.
+    pub ranges: Vec<KeyRange>,
+    /// Which keys of the ranges are readable.
+    pub filter: ReadFilter,
+}
+
+/// Decides on the keys in the ranges of [`ReadableKeys`]. The default passes all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReadFilter(Vec<KeyRules>);
+
+impl ReadableKeys {
+    /// The keys that any of these rules allows to read.
+    pub(super) fn of<'a>(all: impl Iterator<Item = &'a KeyRules> + Clone) -> Self {
+        let mut ranges = Vec::new();
+        let (mut has_glob, mut has_all) = (false, false);
+        for rules in all.clone() {
+            ranges.extend(rules.ranges(KeyAccess::Read));
+            has_all |= rules.allow_all(KeyAccess::Read);
+            for glob in rules.globs(KeyAccess::Read) {
+                ranges.push((glob.prefix().clone(), key_after_prefix(glob.prefix())));
+                has_glob = true;
             }
         }
-        ranges
+        Self {
+            ranges: merged(ranges),
+            filter: ReadFilter(all.filter(|_| has_glob && !has_all).cloned().collect()),
+        }
     }
 }
 
-fn hex_byte(high: u8, low: u8) -> Result<u8, RuleError> {
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let byte = digit(high).zip(digit(low));
-    byte.and_then(|(high, low)| u8::try_from(high * 16 + low).ok())
-        .ok_or(RuleError::Pattern)
+impl ReadFilter {
+    /// Whether the user may read this key of the ranges.
+    #[inline]
+    pub fn passes(&self, key: &[u8]) -> bool {
+        self.0.is_empty() || self.0.iter().any(|rules| rules.allow(key, KeyAccess::Read))
+    }
+
+    /// The most steps that `passes` takes for globs.
+    pub(crate) fn work(&self, key: &[u8]) -> u64 {
+        (self.0.iter().map(KeyRules::glob_count).sum::<usize>() * key.len()) as u64
+    }
 }
 
-fn write_hex(formatter: &mut fmt::Formatter<'_>, bytes: &[u8]) -> fmt::Result {
-    bytes
-        .iter()
-        .try_for_each(|byte| write!(formatter, "\\x{byte:02x}"))
+/// The same keys as ranges that are in order, and neither overlapping nor adjacent.
+fn merged(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
+    ranges.cold_sort();
+    let mut merged: Vec<KeyRange> = Vec::new();
+    for (first, after) in ranges {
+        match merged.last_mut() {
+            Some((_, None)) => {}
+            Some((_, end)) if end.as_ref() >= Some(&first) => {
+                *end = after.and_then(|after| end.take().max(Some(after)));
+            }
+            _ => merged.push((first, after)),
+        }
+    }
+    merged
 }

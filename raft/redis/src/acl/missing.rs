@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use super::Denial;
 use crate::Error;
 use crate::arguments::shown;
 
@@ -43,6 +42,14 @@ impl MissingRight {
         Error::new(format!("NOPERM {}", self.text(user)))
     }
 
+    /// The rule that grants the command, if that is what the user lacks.
+    pub fn command_rule(&self) -> Option<String> {
+        match self {
+            Self::Basic(Denial::Command(name)) => Some(format!("+{name}")),
+            _ => None,
+        }
+    }
+
     /// The reason and the object of an entry of ACL LOG.
     pub fn log_fields(&self) -> (&'static str, String) {
         match self {
@@ -51,6 +58,15 @@ impl MissingRight {
             Self::Basic(Denial::Range) => ("key", "*".to_owned()),
             Self::Channel(channel) => ("channel", shown(channel).into_owned()),
             Self::Database(database) => ("database", database.to_string()),
+        }
+    }
+
+    /// How far a command got in the check of a selector.
+    pub(super) fn rank(&self) -> u8 {
+        match self {
+            Self::Basic(Denial::Command(_)) => 0,
+            Self::Basic(Denial::Key(_) | Denial::Range) => 1,
+            Self::Channel(_) | Self::Database(_) => 2,
         }
     }
 
@@ -67,5 +83,60 @@ impl MissingRight {
 impl From<Denial> for MissingRight {
     fn from(denial: Denial) -> Self {
         Self::Basic(denial)
+    }
+}
+
+/// The command or the keys that a user lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Denial {
+    /// The command or action of this name.
+    Command(&'static str),
+    /// Access to this key.
+    Key(Bytes),
+    /// Access to a range, or to all keys.
+    Range,
+}
+
+impl Denial {
+    /// The text of Redis 7.2, without its code. It names no key.
+    pub fn text(&self, user: &str) -> String {
+        match self {
+            Self::Command(name) => {
+                format!("User {user} has no permissions to run the '{name}' command")
+            }
+            Self::Key(_) => "No permissions to access a key".to_owned(),
+            Self::Range => "No permissions to access all keys that the request covers".to_owned(),
+        }
+    }
+
+    /// Like `text`, with the start of the key.
+    pub fn detailed_text(&self, user: &str) -> String {
+        match self {
+            Self::Key(key) => format!(
+                "User {user} has no permissions to access the '{}' key",
+                shown(key)
+            ),
+            _ => self.text(user),
+        }
+    }
+}
+
+/// A command that a script has called without the right, for ACL LOG.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptRefusal {
+    /// The user of the script.
+    pub user: String,
+    /// The first of [`MissingRight::log_fields`].
+    pub reason: &'static str,
+    /// The second.
+    pub object: String,
+}
+
+/// Ends the text of a refusal with the rules that would allow the command, if there are any.
+pub fn with_advice(text: String, rules: &[String]) -> String {
+    match rules {
+        [] => text,
+        [rule] => format!("{text}; it needs the rule {rule}"),
+        _ => format!("{text}; it needs the rules {}", rules.join(" ")),
     }
 }

@@ -1,39 +1,31 @@
-//! The rights of one user: parsing rules, describing them, and checking requests.
+//! The rights of one user: its selectors, and the checks of requests that are no Redis commands.
+//!
+//! A request is allowed if one selector allows its command together with its keys and its database.
+//! So each check here takes all of them. The root selector is asked first, and most users have no other.
 
+mod advice;
 mod scoped;
 
 use std::fmt;
 
-use bytes::Bytes;
-
-use super::absent::is_absent;
-use super::key_rules::KeyRules;
-use super::key_use::{KeyUse, reads_by_pattern};
-use super::scope::Scope;
+use super::command_rules::ALL_COMMANDS;
 use super::targets::CommandSet;
-use super::{Action, KeyAccess, KeyRule};
-use crate::arguments::shown;
-use crate::command::{Command, Property};
-use crate::table::{self, Flag, Keys, Spec};
-use crate::{Error, Request};
+use super::{
+    Action, CHANNEL_RULES_MAX, CHECK_STEPS_MAX, COMMAND_RULES_MAX, Denial, GLOB_RULES_MAX,
+    KEY_RULES_MAX, KeyAccess, MissingRight, ReadableKeys, Selector, StoredSelector,
+};
+use crate::table;
 
-/// The most command rules of a user: enough to name each command.
-pub const COMMAND_RULES_MAX: usize = 512;
-
-const ALL_COMMANDS: [&str; 3] = ["+@all", "+@admin", "+@operate"];
+/// The most selectors of a user besides the root. A refused command is checked against each.
+pub const SELECTORS_MAX: usize = 64;
 
 /// What a user may do. It is displayed as rules that give the same rights.
 ///
-/// Invariant: `commands` is the result of `command_rules` in order, from the free commands on.
+/// Invariant: the limits on the number of rules hold for all selectors together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rights {
-    commands: CommandSet,
-    /// The same as release 0.2.0 has it, where no rule forbids a free command.
-    older_commands: CommandSet,
-    keys: KeyRules,
-    scope: Scope,
-    /// In lower case, each with its sign.
-    command_rules: Vec<String>,
+    root: Selector,
+    added: Vec<Selector>,
     user: String,
 }
 
@@ -47,12 +39,12 @@ pub enum RuleError {
     /// It names nothing that exists.
     #[error("Unknown command or category name in ACL")]
     Unknown,
-    /// Its key pattern is no range.
-    #[error("A key pattern must be a key, or a prefix followed by one *")]
-    Pattern,
-    /// It starts a selector.
-    #[error("Selectors are not supported; create a second user")]
-    Selector,
+    /// Its glob pattern has over this many elements.
+    #[error("A key pattern has at most {0} characters or classes from its first *, ?, [ or \\ on")]
+    LongGlob(usize),
+    /// It is a selector with a quote, which Redis would remove.
+    #[error("A selector takes no quotes; write \\x22 or \\x27 for one in a key")]
+    Quote,
     /// Its key is over this many bytes.
     #[error("A key pattern has at most {0} bytes")]
     TooLong(usize),
@@ -67,60 +59,14 @@ pub enum RuleError {
     /// Its list of databases is malformed.
     #[error("Databases are numbers from 0 to 255, separated by commas")]
     Database,
-    /// It forbids a command that works without a user.
-    #[error("AUTH, HELLO, QUIT and RESET need no login, so they cannot be forbidden")]
-    Unenforceable,
-}
-
-/// The right that a user lacks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Denial {
-    /// The command or action of this name.
-    Command(&'static str),
-    /// Access to this key.
-    Key(Bytes),
-    /// Access to a range, or to all keys.
-    Range,
-}
-
-impl Denial {
-    /// The text of Redis 7.2, without its code. It names no key.
-    pub fn text(&self, user: &str) -> String {
-        match self {
-            Self::Command(name) => {
-                format!("User {user} has no permissions to run the '{name}' command")
-            }
-            Self::Key(_) => "No permissions to access a key".to_owned(),
-            Self::Range => "No permissions to access all keys that the request covers".to_owned(),
-        }
-    }
-
-    /// Like `text`, with the start of the key.
-    pub fn detailed_text(&self, user: &str) -> String {
-        match self {
-            Self::Key(key) => format!(
-                "User {user} has no permissions to access the '{}' key",
-                shown(key)
-            ),
-            _ => self.text(user),
-        }
-    }
-
-    /// The error reply.
-    pub fn error(&self, user: &str) -> Error {
-        Error::new(format!("NOPERM {}", self.text(user)))
-    }
 }
 
 impl Rights {
     /// The rights of a new user: only the commands that every user may run.
     pub fn none(user: &str) -> Self {
         Self {
-            commands: CommandSet::free(),
-            older_commands: CommandSet::free(),
-            keys: KeyRules::default(),
-            scope: Scope::default(),
-            command_rules: Vec::new(),
+            root: Selector::new(CommandSet::free()),
+            added: Vec::new(),
             user: user.to_owned(),
         }
     }
@@ -136,27 +82,64 @@ impl Rights {
     }
 
     /// Rights from their stored form. A command that only a newer version knows grants nothing.
-    pub fn from_rules(
+    pub fn from_stored(
         user: &str,
-        command_rules: Vec<String>,
-        key_rules: Vec<KeyRule>,
+        root: StoredSelector,
+        added: Vec<StoredSelector>,
     ) -> Result<Self, RuleError> {
-        let mut rights = Self::none(user);
-        for rule in key_rules {
-            rights.keys.add(rule)?;
+        let mut rights = Self {
+            root: Selector::from_stored(root, CommandSet::free())?,
+            added: Vec::new(),
+            user: user.to_owned(),
+        };
+        for stored in added {
+            let selector = Selector::from_stored(stored, CommandSet::default())?;
+            rights.added.push(selector);
+            rights.check_limits()?;
         }
-        (rights.commands, rights.older_commands) = allowed_by(&command_rules);
-        rights.command_rules = command_rules;
         Ok(rights)
     }
 
-    /// These rights as release 0.2.0 enforces them; `None` if they are the same there. Apply uses
-    /// them below feature version 9, where no user has rules about channels or databases.
-    pub fn as_in_release_0_2(&self) -> Option<Self> {
-        (self.commands != self.older_commands).then(|| Self {
-            commands: self.older_commands,
-            ..self.clone()
-        })
+    /// Applies one rule about commands, keys, channels or databases, or adds one whole selector.
+    pub fn apply(&mut self, rule: &[u8]) -> Result<(), RuleError> {
+        let mut next = self.clone();
+        match (&rule.to_ascii_lowercase()[..], rule) {
+            (b"clearselectors", _) => next.added.clear(),
+            // RESTORE checks every payload.
+            (b"sanitize-payload" | b"skip-sanitize-payload", _) => {}
+            (_, [b'(', text @ .., b')']) => next.added.push(Selector::parse(text)?),
+            _ => next.root.apply(rule)?,
+        }
+        next.check_limits()?;
+        *self = next;
+        Ok(())
+    }
+
+    fn check_limits(&self) -> Result<(), RuleError> {
+        let sum = |count: fn(&Selector) -> usize| self.selectors().map(count).sum::<usize>();
+        let counts = [
+            (self.added.len(), SELECTORS_MAX),
+            (sum(|own| own.commands.rules().len()), COMMAND_RULES_MAX),
+            (sum(|own| own.key_rules().len()), KEY_RULES_MAX),
+            (self.glob_count(), GLOB_RULES_MAX),
+            (sum(|own| own.scope.channel_count()), CHANNEL_RULES_MAX),
+        ];
+        let exceeded = counts.iter().find(|(count, count_max)| count > count_max);
+        exceeded.map_or(Ok(()), |(_, count_max)| Err(RuleError::TooMany(*count_max)))
+    }
+
+    /// Whether it has a selector, a glob of keys or a first argument, which need feature version 23.
+    pub fn has_rules_of_23(&self) -> bool {
+        !self.added.is_empty() || self.glob_count() > 0 || self.root.commands.has_first_arguments()
+    }
+
+    /// These rights as apply enforces them at a feature version; `None` if they are the same there.
+    #[inline]
+    pub fn at_features(&self, features: u32) -> Option<Self> {
+        let commands = self.root.commands.at_features(features)?;
+        let mut older = self.clone();
+        older.root.commands = commands;
+        Some(older)
     }
 
     /// The name of the user, for error texts.
@@ -164,81 +147,55 @@ impl Rights {
         &self.user
     }
 
-    /// The rules about commands, in order.
-    pub fn command_rules(&self) -> &[String] {
-        &self.command_rules
+    /// The rules outside parentheses.
+    pub fn root(&self) -> &Selector {
+        &self.root
     }
 
-    /// The rules about keys.
-    pub fn key_rules(&self) -> &[KeyRule] {
-        self.keys.rules()
+    /// The selectors in parentheses.
+    pub fn added_selectors(&self) -> &[Selector] {
+        &self.added
     }
 
-    /// The rules about commands as ACL GETUSER shows them.
-    pub fn describe_commands(&self) -> String {
-        let mut rules: Vec<_> = self.command_rules.iter().map(String::as_str).collect();
-        if rules.first() != Some(&"+@all") {
-            rules.insert(0, "-@all");
-        }
-        rules.join(" ")
+    /// The root, and then the others.
+    pub fn selectors(&self) -> impl Iterator<Item = &Selector> + Clone {
+        std::iter::once(&self.root).chain(&self.added)
     }
 
-    /// Applies one rule about commands, keys, channels or databases.
-    pub fn apply(&mut self, rule: &[u8]) -> Result<(), RuleError> {
-        if let Some(applied) = self.scope.apply(rule) {
-            return applied;
-        }
-        let lower = String::from_utf8_lossy(rule).to_ascii_lowercase();
-        match (lower.as_str(), rule.first()) {
-            ("allkeys", _) => self.apply(b"~*"),
-            ("allcommands", _) => self.apply(b"+@all"),
-            ("nocommands", _) => self.apply(b"-@all"),
-            ("resetkeys", _) => {
-                self.keys = KeyRules::default();
-                Ok(())
-            }
-            // No user has selectors, and RESTORE checks every payload.
-            ("clearselectors" | "sanitize-payload" | "skip-sanitize-payload", _) => Ok(()),
-            (_, Some(b'~' | b'%')) => self.keys.add(KeyRule::parse(rule)?),
-            (_, Some(b'+' | b'-')) => self.add_command_rule(lower),
-            (_, Some(b'(')) => Err(RuleError::Selector),
-            _ => Err(RuleError::Syntax),
-        }
-    }
-
-    /// Whether nothing is refused. Apply asks this, so it depends on the rules and not on the
-    /// commands that this version knows.
+    /// Whether nothing is refused.
     pub fn are_all(&self) -> bool {
-        let last = self.command_rules.iter().rev();
-        let grants = last.take_while(|rule| rule.starts_with('+'));
-        self.keys.allow_all(KeyAccess::ReadWrite)
-            && self.scope.is_all()
-            && ALL_COMMANDS
-                .iter()
-                .all(|all| grants.clone().any(|rule| rule == all))
+        self.root.are_all()
     }
 
     /// Whether the user may do this, on no particular key.
     #[inline]
     pub fn allow(&self, action: Action) -> bool {
-        self.commands.has_action(action)
+        self.root.allow(action) || self.added.iter().any(|own| own.allow(action))
     }
 
-    /// Whether the user has this access to a key.
+    /// Whether the user may do this with each key that any of its commands may use.
     #[inline]
-    pub fn allow_key(&self, key: &[u8], access: KeyAccess) -> bool {
-        self.keys.allow(key, access)
+    pub fn allow_on_each_key(&self, action: Action) -> bool {
+        self.root.allow(action) && self.added.iter().all(|own| own.allow(action))
     }
 
-    /// Whether the user has this access to every key.
-    #[inline]
-    pub fn allow_all_keys(&self, access: KeyAccess) -> bool {
-        self.keys.allow_all(access)
+    /// Whether a rule matches this channel.
+    pub fn allow_channel(&self, channel: &[u8]) -> bool {
+        let mut steps = CHECK_STEPS_MAX;
+        self.selectors()
+            .any(|own| own.scope.allow_channel(channel, &mut steps))
     }
 
-    /// The half-open ranges of the keys that the user may read, in order and without overlap.
-    pub fn readable_ranges(&self) -> Vec<(Bytes, Option<Bytes>)> {
-        self.keys.ranges(KeyAccess::Read)
+    /// Whether the user has read access to every key of a database.
+    pub fn read_all_keys_in(&self, database: u8) -> bool {
+        self.selectors()
+            .any(|own| own.allow_all_keys(KeyAccess::Read) && own.allow_database(database))
+    }
+
+    /// The keys of a database to which any selector gives read access.
+    pub fn readable_keys(&self, database: u8) -> ReadableKeys {
+        let selectors = self.selectors().filter(|own| own.allow_database(database));
+        ReadableKeys::of(selectors.map(|own| &own.keys))
     }
 
     /// Checks an action that concerns no key.
@@ -253,184 +210,122 @@ impl Rights {
 
     /// Checks an action on one key.
     #[inline]
-    pub fn check_key(&self, action: Action, key: &[u8], access: KeyAccess) -> Result<(), Denial> {
-        self.check(action)?;
-        self.check_access(key, access)
+    pub fn check_key(
+        &self,
+        action: Action,
+        database: u8,
+        key: &[u8],
+        access: KeyAccess,
+    ) -> Result<(), MissingRight> {
+        let root = &self.root;
+        if root.allow(action) && root.allow_key(key, access) && root.allow_database(database) {
+            return Ok(());
+        }
+        self.check_key_in_each(action, database, key, access)
     }
 
-    /// Checks an action on the keys from `start` up to `end`, which is excluded.
+    #[inline(never)]
+    fn check_key_in_each(
+        &self,
+        action: Action,
+        database: u8,
+        key: &[u8],
+        access: KeyAccess,
+    ) -> Result<(), MissingRight> {
+        self.check_any(|own| {
+            if !own.commands.allow_first_argument(action.name(), key) {
+                own.check_action(action)?;
+            }
+            own.check_access(key, access)?;
+            own.scope.check_database(database)
+        })
+    }
+
+    /// Checks an action on the keys from a start up to an end, which is excluded.
     pub fn check_range(
         &self,
         action: Action,
-        (start, end): (&[u8], Option<&[u8]>),
+        database: u8,
+        range: (&[u8], Option<&[u8]>),
         access: KeyAccess,
-    ) -> Result<(), Denial> {
+    ) -> Result<(), MissingRight> {
+        self.check_any(|own| {
+            own.check_action(action)?;
+            let is_allowed = own.allow_range(range, access);
+            is_allowed.then_some(()).ok_or(Denial::Range)?;
+            own.scope.check_database(database)
+        })
+    }
+
+    /// Checks an action on all keys of all databases.
+    pub fn check_all_keys(&self, action: Action, access: KeyAccess) -> Result<(), Denial> {
         self.check(action)?;
-        let is_allowed = self.keys.allow_range(start, end, access);
+        let is_allowed = self.selectors().any(|own| {
+            own.allow(action) && own.allow_all_keys(access) && own.allow_all_databases()
+        });
         is_allowed.then_some(()).ok_or(Denial::Range)
     }
 
-    /// Checks the name and the keys of a Redis command whose arity is right; `check_in` checks all.
-    /// The commands of a script are checked as it runs.
-    pub fn check_command(&self, spec: &Spec, arguments: &[Bytes]) -> Result<(), Denial> {
-        if !self.commands.has_row(spec) {
-            return Err(Denial::Command(spec.name));
+    /// Checks that some selector has a database. It does not replace the check of a key.
+    #[inline]
+    pub fn check_database(&self, database: u8) -> Result<(), MissingRight> {
+        let has_it = |own: &Selector| own.allow_database(database);
+        if has_it(&self.root) || self.added.iter().any(has_it) {
+            Ok(())
+        } else {
+            Err(MissingRight::Database(database))
         }
-        let command = spec.command();
-        if command.is(Property::WrapsCommand) {
-            let wrapped = command.wrapped(arguments);
-            return wrapped.map_or(Ok(()), |(spec, wrapped)| self.check_command(spec, wrapped));
+    }
+
+    /// Like `check_database`, for a request that names its database instead of sending SELECT.
+    #[inline]
+    pub fn check_named_database(&self, database: u8) -> Result<(), MissingRight> {
+        if database == 0 {
+            return self.check_database(database);
         }
-        if self.keys.allow_all(KeyAccess::ReadWrite) {
+        let select = table::find(b"select").expect("it is in the table");
+        self.check_any(|own| {
+            let is_listed = || {
+                let number = database.to_string();
+                own.commands
+                    .allow_first_argument(select.name, number.as_bytes())
+            };
+            if !own.commands.allow_row(select) && !is_listed() {
+                return Err(Denial::Command(select.name).into());
+            }
+            own.scope.check_database(database)
+        })
+    }
+
+    /// Passes if one selector does. Otherwise it returns the refusal of the one that got furthest.
+    fn check_any(
+        &self,
+        mut check: impl FnMut(&Selector) -> Result<(), MissingRight>,
+    ) -> Result<(), MissingRight> {
+        let Err(mut furthest) = check(&self.root) else {
             return Ok(());
-        }
-        if let Some((start, end)) = command.extras.covered_range.and_then(|of| of(arguments))
-            && !self
-                .keys
-                .allow_range(&start, end.as_deref(), KeyAccess::Read)
-        {
-            return Err(Denial::Range);
-        }
-        if reads_by_pattern(command, arguments) && !self.keys.allow_all(KeyAccess::Read) {
-            return Err(Denial::Range);
-        }
-        match KeyUse::of(command, arguments) {
-            KeyUse::Nothing => Ok(()),
-            KeyUse::All(access) if self.keys.allow_all(access) => Ok(()),
-            KeyUse::All(_) => Err(Denial::Range),
-            KeyUse::Named(first, _) if matches!(spec.keys, Keys::OneKey) => arguments
-                .get(1)
-                .map_or(Ok(()), |key| self.check_access(key, first)),
-            KeyUse::Named(first, others) => {
-                let accesses = std::iter::once(first).chain(std::iter::repeat(others));
-                let mut keys = spec.keys_of(arguments).into_iter().zip(accesses);
-                keys.try_for_each(|(key, access)| self.check_access(key, access))
+        };
+        for selector in &self.added {
+            match check(selector) {
+                Ok(()) => return Ok(()),
+                Err(missing) if missing.rank() > furthest.rank() => furthest = missing,
+                Err(_) => {}
             }
         }
-    }
-
-    /// A part of `check_command` that needs only the first argument, for commands that are parsed
-    /// in place. If it returns false, the command may still be allowed.
-    #[inline]
-    pub fn surely_allow(&self, spec: &Spec, first_argument: &[u8]) -> bool {
-        self.commands.has_row(spec)
-            // Such a command may wrap another, which needs its own right.
-            && !matches!(spec.keys, Keys::Found(_))
-            && (self.keys.allow_all(KeyAccess::ReadWrite)
-                || (matches!(spec.keys, Keys::OneKey)
-                    && !matches!(spec.group, "generic")
-                    && (self.keys.allow(first_argument, KeyAccess::ReadWrite)
-                        || (spec.has(Flag::ReadOnly)
-                            && self.keys.allow(first_argument, KeyAccess::Read)))))
-    }
-
-    /// Checks the watched keys and the commands of a request. An invalid command fails later.
-    pub fn check_request(&self, request: &Request) -> Result<(), Denial> {
-        for watch in request.watches.iter().filter(|watch| !watch.key.is_empty()) {
-            self.check_access(&watch.key, KeyAccess::Read)?;
-        }
-        let mut commands = request.commands.iter();
-        commands.try_for_each(|command| self.check_logged(command))
-    }
-
-    /// An internal command needs the rights of the client's command that it stands for.
-    fn check_logged(&self, arguments: &[Bytes]) -> Result<(), Denial> {
-        let Ok(command) = Command::resolve_any(arguments) else {
-            return Ok(());
-        };
-        if command.is(Property::WrapsCommand) && command.has(Flag::Internal) {
-            let wrapped = &arguments[2..];
-            table::resolve(wrapped).map_or(Ok(()), |spec| self.check_command(spec, wrapped))
-        } else if let Some(name) = command.extras.right_of {
-            let spec = table::find(name.as_bytes()).expect("it is in the table");
-            self.check_command(spec, &[])
-        } else if command.has(Flag::Internal) && self.are_all() {
-            Ok(())
-        } else {
-            self.check_command(command, arguments)
-        }
+        Err(furthest)
     }
 
     #[inline]
-    fn check_access(&self, key: &[u8], access: KeyAccess) -> Result<(), Denial> {
-        if self.keys.allow(key, access) {
-            Ok(())
-        } else {
-            Err(Denial::Key(Bytes::copy_from_slice(key)))
-        }
-    }
-
-    /// Appends the rule, and drops the earlier ones that it overrides.
-    fn add_command_rule(&mut self, rule: String) -> Result<(), RuleError> {
-        let (name, is_denial) = (&rule[1..], rule.starts_with('-'));
-        let commands = match commands_of(&rule) {
-            Some(_) if is_denial && needs_no_login(name) => return Err(RuleError::Unenforceable),
-            Some((commands, _)) => commands,
-            None if is_denial && is_absent(name) => CommandSet::default(),
-            None => return Err(RuleError::Unknown),
-        };
-        // Only by name: two categories that are nested today may differ in a later version.
-        let is_overridden = |earlier: &String| {
-            let parent = earlier.get(1..).and_then(|name| name.split('|').next());
-            (name == "@all" || earlier.get(1..) == Some(name) || parent == Some(name))
-                && commands_of(earlier).is_none_or(|(earlier, _)| commands.includes(&earlier))
-                && !(rule == "-@all" && self.commands.lacks_free_command_by(earlier))
-        };
-        let mut rules = self.command_rules.clone();
-        rules.retain(|earlier| !is_overridden(earlier));
-        rules.push(rule);
-        let (commands, older_commands) = allowed_by(&rules);
-        // Before the first grant, only a free command can be forbidden.
-        let mut has_grant = false;
-        rules.retain(|rule| {
-            has_grant |= rule.starts_with('+');
-            has_grant || commands.lacks_free_command_by(rule)
-        });
-        if rules.len() > COMMAND_RULES_MAX {
-            return Err(RuleError::TooMany(COMMAND_RULES_MAX));
-        }
-        self.command_rules = rules;
-        (self.commands, self.older_commands) = (commands, older_commands);
-        Ok(())
+    fn glob_count(&self) -> usize {
+        let added = self.added.iter().map(|own| own.keys.glob_count());
+        self.root.keys.glob_count() + added.sum::<usize>()
     }
 }
 
 impl fmt::Display for Rights {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for rule in self.key_rules() {
-            write!(formatter, "{rule} ")?;
-        }
-        for rule in self.scope_rules() {
-            write!(formatter, "{rule} ")?;
-        }
-        formatter.write_str(&self.describe_commands())
+        self.root.fmt(formatter)?;
+        let mut added = self.added.iter();
+        added.try_for_each(|selector| write!(formatter, " ({selector})"))
     }
-}
-
-/// The commands that these rules allow, and those that they allow in release 0.2.0.
-fn allowed_by(rules: &[String]) -> (CommandSet, CommandSet) {
-    let (mut allowed, mut older) = (CommandSet::free(), CommandSet::default());
-    for rule in rules {
-        let Some((commands, is_granted)) = commands_of(rule) else {
-            continue;
-        };
-        older.set(&commands, is_granted);
-        if is_granted {
-            allowed.set(&commands, true);
-        } else {
-            allowed.set(&CommandSet::forbidden_by(&rule[1..]), false);
-        }
-    }
-    older.set(&CommandSet::free(), true);
-    (allowed, older)
-}
-
-fn needs_no_login(name: &str) -> bool {
-    table::find(name.as_bytes()).is_some_and(|spec| spec.has(Flag::NoAuth))
-}
-
-/// The commands of a rule, and whether it grants them.
-fn commands_of(rule: &str) -> Option<(CommandSet, bool)> {
-    let is_granted = rule.starts_with('+');
-    Some((CommandSet::named(rule.get(1..)?, is_granted)?, is_granted))
 }

@@ -63,6 +63,10 @@ impl Scope {
         Some(rules.collect())
     }
 
+    pub(super) fn channel_count(&self) -> usize {
+        self.channels.as_ref().map_or(0, Vec::len)
+    }
+
     /// The rule that gives these databases; `None` for all.
     pub(super) fn database_rule(&self) -> Option<String> {
         let numbers: Vec<_> = self.databases()?.iter().map(u8::to_string).collect();
@@ -164,6 +168,16 @@ impl Scope {
         self.databases = Some(numbers.collect::<Option<_>>().ok_or(RuleError::Database)?);
         Ok(())
     }
+}
+
+/// The rule for the one channel of this name.
+pub fn channel_rule(name: &str) -> String {
+    let mut rule = "&".to_owned();
+    for character in name.chars() {
+        rule.extend(r"*?[\".contains(character).then_some('\\'));
+        rule.push(character);
+    }
+    rule
 }
 
 /// The databases that a command selects, reads or writes. An invalid number fails the command later.

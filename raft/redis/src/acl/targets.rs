@@ -35,6 +35,20 @@ pub const CATEGORIES: &[&str] = &[
     "operate",
 ];
 
+/// The commands of `@admin` that `+@all` also grants: applications use them, and they show no secret.
+/// CLIENT LIST then has only the user's own connections, see [`Action::ListClients`].
+const GRANTED_WITH_ALL: [&str; 2] = ["client|list", "config|get"];
+
+/// Categories with commands that they have in Redis, but not in the table. From feature version 23
+/// on, they forbid these too. They do not grant them: a stored user must not gain rights.
+const FORBIDDEN_FROM_23: [(&str, &str); 5] = [
+    ("@admin", "lastsave role"),
+    ("@blocking", "wait waitaof"),
+    ("@connection", "wait waitaof"),
+    ("@fast", "dbsize move renamenx swapdb xautoclaim"),
+    ("@read", "lolwut"),
+];
+
 /// The number of the first row of the table. The actions come before.
 const ROW_FIRST: usize = 32;
 
@@ -65,22 +79,33 @@ impl CommandSet {
         let may_be_privileged = !is_granted || matches!(category, "admin" | "operate");
         (category == "all" || CATEGORIES.contains(&category)).then(|| {
             Self::of(|target| {
+                let is_usual = category == "all"
+                    && target.number >= ROW_FIRST
+                    && GRANTED_WITH_ALL.contains(&target.name);
                 (category == "all" || target.categories.contains(&category))
-                    && (may_be_privileged || !target.is_privileged)
+                    && (may_be_privileged || !target.is_privileged || is_usual)
             })
         })
     }
 
-    /// The commands that the rule `-NAME` forbids. Only its name forbids a free command.
-    pub(super) fn forbidden_by(name: &str) -> Self {
+    /// The commands that the rule `-NAME` forbids. Only its name forbids a command in `free`.
+    pub(super) fn forbidden_by(name: &str, free: &Self) -> Self {
         let Some(category) = name.strip_prefix('@') else {
             return Self::of(|target| target.is_named(name) && !target.needs_no_login);
         };
         let mut set = Self::named(name, false).unwrap_or_default();
         let as_in_redis = Self::of(|target| target.forbidden_with.contains(&category));
         set.set(&as_in_redis, true);
-        set.set(&Self::free(), false);
+        set.set(free, false);
         set
+    }
+
+    /// The further commands that it forbids from feature version 23 on.
+    pub(super) fn forbidden_from_23_by(name: &str) -> Self {
+        let listed = FORBIDDEN_FROM_23.iter().find(|(own, _)| *own == name);
+        listed.map_or_default(|(_, names)| {
+            Self::of(|target| names.split(' ').any(|name| name == target.name))
+        })
     }
 
     /// Whether `rule` forbids a free command that is not in this set.

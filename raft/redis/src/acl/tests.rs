@@ -1,7 +1,10 @@
 //! Rules, their descriptions, and the checks that follow from them.
 
+mod patterns;
 mod restrictions;
+mod selectors;
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use kelp_wire::RespVersion;
@@ -9,13 +12,16 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::Request;
+use crate::command::Command;
 use crate::table::{self, Flag, Handler};
 use crate::testing::{Server, assert_golden, split};
 
+/// The selectors come after the other rules.
 fn rights(rules: &str) -> Rights {
+    let (root, added) = rules.split_at(rules.find('(').unwrap_or(rules.len()));
     let mut rights = Rights::none("u");
-    for rule in rules.split_whitespace() {
-        rights.apply(rule.as_bytes()).unwrap();
+    for rule in root.split_whitespace().chain(added.split_inclusive(')')) {
+        rights.apply(rule.trim().as_bytes()).unwrap();
     }
     rights
 }
@@ -77,6 +83,10 @@ fn commands_need_their_right_and_access_to_their_keys() {
         ("+@all ~a*", "function flush", false),
         ("+@all +@admin ~a*", "monitor", false),
         ("+config", "config get a", true),
+        ("+@all", "config get a", true),
+        ("+@all -@admin", "config get a", false),
+        ("+@all -@dangerous", "client list", false),
+        ("+@slow", "config get a", false),
         ("+config -config|set", "config set a 1", false),
     ] {
         assert_eq!(allows(rules, command), expected, "{rules}: {command}");
@@ -90,14 +100,16 @@ fn only_their_own_category_or_name_grants_privileged_commands() {
         .filter(|name| !["admin", "operate"].contains(name));
     let rules = ordinary.fold("~* +@all".to_owned(), |rules, name| rules + " +@" + name);
     let ordinary = rights(&rules);
-    for spec in table::all().iter().filter(|spec| spec.has(Flag::Admin)) {
-        assert!(ordinary.check_command(spec, &[]).is_err(), "{}", spec.name);
-    }
+    let privileged = table::all().iter().filter(|spec| spec.has(Flag::Admin));
+    let granted = privileged.filter(|spec| ordinary.check_command(spec, &[]).is_ok());
+    let granted: BTreeSet<_> = granted.map(|spec| spec.name).collect();
+    assert_eq!(granted, ["client|list", "config|get"].into());
     for action in [
         Action::Members,
         Action::Backup,
         Action::SetUser,
         Action::Certs,
+        Action::ListClients,
     ] {
         assert!(!ordinary.allow(action), "{action:?}");
     }
@@ -107,19 +119,21 @@ fn only_their_own_category_or_name_grants_privileged_commands() {
 }
 
 #[test]
-fn rules_that_cannot_be_checked_are_refused() {
+fn invalid_rules_are_refused() {
     for (rule, expected) in [
-        ("~a*b", RuleError::Pattern),
-        ("~a?", RuleError::Pattern),
-        ("~[ab]*", RuleError::Pattern),
-        ("~a\\", RuleError::Pattern),
         ("%X~a", RuleError::Syntax),
         ("+@unknown", RuleError::Unknown),
-        ("+get|a", RuleError::Unknown),
+        ("-get|a", RuleError::Unknown),
+        ("+get|", RuleError::Unknown),
+        ("+config|get|a", RuleError::Unknown),
+        ("+json.a b", RuleError::Unknown),
         ("+kelp.stage", RuleError::Unknown),
         ("+", RuleError::Unknown),
-        ("(+get ~a)", RuleError::Selector),
-        ("", RuleError::Syntax),
+        ("(+get", RuleError::Syntax),
+        ("((+get))", RuleError::Syntax),
+        ("(on)", RuleError::Syntax),
+        ("(clearselectors)", RuleError::Syntax),
+        ("(~'a')", RuleError::Quote),
     ] {
         let applied = Rights::none("u").apply(rule.as_bytes());
         assert_eq!(applied, Err(expected), "{rule}");
@@ -180,16 +194,26 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
 
 fn rule() -> impl Strategy<Value = String> {
     let names = "@all @read @write @admin @dangerous @operate get config config|set kelp.scan \
-                 select @keyspace";
+                 select @keyspace @fast @connection quit debug";
     let names: Vec<_> = names.split(' ').collect();
     let command = ("[+-]", prop::sample::select(names)).prop_map(|(sign, name)| sign + name);
-    let keys = (1..4_u8, key(), any::<bool>()).prop_map(|(access, key, is_prefix)| KeyRule {
+    let keys = (1..4_u8, key(), 0..2_u8).prop_map(|(access, key, pattern)| KeyRule {
         access: KeyAccess::from_number(access).unwrap(),
         key: key.into(),
-        is_prefix,
+        pattern: KeyPattern::from_number(pattern).unwrap(),
     });
     let scope = "resetchannels|allchannels|resetdbs|alldbs|&[ab*]{0,2}|db=[0-3](,[0-3])?";
-    prop_oneof![3 => command, 2 => keys.prop_map(|rule| rule.to_string()), 1 => scope]
+    let glob = r"(%[RW])?~([a*?\\x]|\[\^?a\]|\\x(00|2a|ff)|é){0,4}";
+    let first = r"\+select\|[01]|\+get\|a";
+    let keys = keys.prop_map(|rule| rule.to_string());
+    prop_oneof![6 => command, 3 => keys, 3 => glob, 2 => scope, 1 => first]
+}
+
+/// The rules of a user, with up to two selectors.
+fn line() -> impl Strategy<Value = String> {
+    let rules = || prop::collection::vec(rule(), 0..8).prop_map(|rules| rules.join(" "));
+    let selectors = prop::collection::vec(rules().prop_map(|rules| format!(" ({rules})")), 0..3);
+    (rules(), selectors).prop_map(|(root, selectors)| root + &selectors.concat())
 }
 
 proptest! {
@@ -202,30 +226,48 @@ proptest! {
     }
 
     #[test]
-    fn the_description_and_the_stored_form_give_the_same_rights(
-        rules in prop::collection::vec(rule(), 0..8),
-    ) {
-        let own = rights(&rules.join(" "));
+    fn the_description_and_the_stored_form_give_the_same_rights(line in line()) {
+        let own = rights(&line);
         prop_assert_eq!(&rights(&own.to_string()), &own);
-        let stored = Rights::from_rules("u", own.command_rules().to_vec(), own.key_rules().to_vec());
-        prop_assert_eq!(stored.unwrap().with_scope_rules(&own.scope_rules()), Ok(own));
+        let added = own.added_selectors().iter().map(Selector::to_stored).collect();
+        prop_assert_eq!(Rights::from_stored("u", own.root().to_stored(), added), Ok(own));
     }
 
     #[test]
     fn a_range_is_allowed_only_if_each_of_its_keys_is(
-        rules in prop::collection::vec(rule(), 0..8),
+        line in line(),
         (start, end, inner) in (key(), prop::option::of(key()), key()),
     ) {
-        let own = rights(&format!("{} +@all", rules.join(" ")));
+        let own = rights(&format!("+@all {}", line.replace('(', "(+@all ")));
         let range = (&start[..], end.as_deref());
         let is_inside = start <= inner && end.as_ref().is_none_or(|end| inner < *end);
-        if is_inside && own.check_range(Action::Scan, range, KeyAccess::Read).is_ok() {
-            prop_assert!(own.allow_key(&inner, KeyAccess::Read));
+        if is_inside && own.check_range(Action::Scan, 0, range, KeyAccess::Read).is_ok() {
+            prop_assert_eq!(own.check_key(Action::Scan, 0, &inner, KeyAccess::Read), Ok(()));
         }
-        let is_listed = own.readable_ranges().iter().any(|(first, after)| {
+        let readable = own.readable_keys(0);
+        let is_listed = readable.filter.passes(&inner) && readable.ranges.iter().any(|(first, after)| {
             first[..] <= inner[..] && after.as_ref().is_none_or(|after| inner[..] < after[..])
         });
-        prop_assert_eq!(is_listed, own.allow_key(&inner, KeyAccess::Read));
+        let reads = |own: &Selector| own.allow_database(0) && own.allow_key(&inner, KeyAccess::Read);
+        prop_assert_eq!(is_listed, own.selectors().any(reads));
+    }
+
+    #[test]
+    fn the_advised_rules_allow_a_refused_command(
+        line in line(),
+        command in prop::sample::select(&[
+            "get a*", "copy a b db 3", "select 2", "sort a by b*", "flushall", "publish a[ m",
+            "psubscribe a*", "config set a 1", "kelp.once i set b 1", "kelp.range a b",
+        ][..]),
+    ) {
+        let (mut own, words) = (rights(&line), split(command));
+        let command = Command::resolve(&words).unwrap();
+        let rules = own.rules_for(0, command, &words);
+        prop_assert_eq!(rules.is_empty(), own.check_in(0, command, &words).is_ok());
+        for rule in rules {
+            own.apply(rule.as_bytes()).unwrap();
+        }
+        prop_assert_eq!(own.check_in(0, command, &words), Ok(()));
     }
 }
 
@@ -240,7 +282,7 @@ fn the_quick_check_allows_nothing_that_the_full_check_refuses() {
     ] {
         let own = rights(rules);
         let all = table::all().iter();
-        for spec in all.filter(|spec| own.surely_allow(spec, b"a")) {
+        for spec in all.filter(|spec| own.surely_allow_in(0, spec, b"a")) {
             let command = split(&format!("{} a by b* get b* store b", spec.name));
             let checked = own.check_command(spec, &command);
             assert_eq!(checked, Ok(()), "{rules}: {}", spec.name);

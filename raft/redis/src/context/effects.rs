@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::acl::Denial;
+use crate::acl::{Denial, ScriptRefusal};
 use crate::layout::HEAD_BYTES;
 use crate::stored::{Body, Stored};
 use crate::{Ending, Error, Event, Kind, Overlay, Reply, Result, Value};
@@ -86,6 +86,8 @@ pub struct Outcome {
     pub is_over_budget: bool,
     /// The right that its user lacks. The reply is then an error, and nothing was executed.
     pub denial: Option<Denial>,
+    /// The first commands that its scripts have called without the right.
+    pub script_refusals: Vec<ScriptRefusal>,
     /// Whether a script has emptied or exchanged databases, which no port can see in advance.
     pub has_script_flushed: bool,
     /// How it has ended the contents of keys, in order. It is empty on a read view.

@@ -6,7 +6,7 @@
 use bytes::{Buf, Bytes};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::acl::KeyAccess;
+use crate::acl::ReadFilter;
 use crate::arguments::{integer, is, keyword, next};
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
@@ -95,7 +95,7 @@ pub(super) fn scan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 pub(super) fn randomkey(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
     let all = records(context, &[]);
     let mut parts = Vec::new();
-    for part in readable_parts(context, all.clone()) {
+    for part in readable_parts(context, all.clone()).0 {
         let first = context.first(part.clone(), Direction::Forward)?;
         parts.extend(first.map(|(first, _)| first..part.end));
     }
@@ -156,25 +156,35 @@ fn readable_rows<'a>(
     context: &'a Context<'_>,
     span: Span,
 ) -> impl Iterator<Item = Result<Row>> + 'a {
-    let parts = readable_parts(context, span).into_iter();
-    parts.flat_map(|part| context.scan(part, Direction::Forward))
+    let (parts, filter) = readable_parts(context, span);
+    let rows = parts
+        .into_iter()
+        .flat_map(|part| context.scan(part, Direction::Forward));
+    let if_readable = move |row: Row| {
+        let key = &row.0[2..];
+        context.charge(filter.work(key))?;
+        Ok(filter.passes(key).then_some(row))
+    };
+    rows.filter_map(move |row| row.and_then(&if_readable).transpose())
 }
 
-/// The parts of a span of records that the user may read, in order. The keys of other users then
-/// cost no work, and leave no trace in a cursor.
-fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
+/// The parts of a span of records in which the user may read keys, in order, and the filter for
+/// those. Other keys leave no trace in a cursor, and cost work only within the prefix of a glob.
+fn readable_parts(context: &Context<'_>, span: Span) -> (Vec<Span>, ReadFilter) {
     let Some(rights) = context
         .rights
-        .filter(|rights| !rights.allow_all_keys(KeyAccess::Read))
+        .filter(|rights| !rights.read_all_keys_in(context.database))
     else {
-        return vec![span];
+        return (vec![span], ReadFilter::default());
     };
     let key = |key: Bytes| record_key(context.database, &key);
-    let parts = rights.readable_ranges().into_iter().map(|(start, end)| {
+    let readable = rights.readable_keys(context.database);
+    let parts = readable.ranges.into_iter().map(|(start, end)| {
         let end = end.map_or_else(|| span.end.clone(), key);
         key(start).max(span.start.clone())..end.min(span.end.clone())
     });
-    parts.filter(|part| part.start < part.end).collect()
+    let parts = parts.filter(|part| part.start < part.end);
+    (parts.collect(), readable.filter)
 }
 
 fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Stored)>> {

@@ -224,12 +224,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         if row.has(Flag::NoScript) {
             return Err(refusal());
         }
-        if let Some(rights) = self.context.borrow().rights
-            && let Some(missing) = self.context.borrow().missing_right(row, arguments)?
-        {
-            let text = missing.text(rights.user());
-            return Err(Error::new(format!("ERR ACL failure in script: {text}")));
-        }
+        self.context.borrow_mut().check_in_script(row, arguments)?;
         match self.access.get() {
             Access::ReadOnly if row.has(Flag::Write) || writes_in_redis(row) => {
                 return Err(Error::of(

@@ -12,7 +12,7 @@ use super::{
     AUTHORITIES_MAX, AccessTable, Authority, CertificateId, REMOVED_CERTIFICATES_MAX,
     REVOCATIONS_MAX, Revocation, SerialId, USERS_MAX, User, UserId,
 };
-use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{DecodeError, SliceReader};
 
 /// The body of the log command `access`. It writes an audit record, and may change the table.
@@ -56,7 +56,10 @@ impl AccessChange {
     /// The feature version from which members can read it.
     pub fn needed_features(&self) -> u32 {
         match self {
-            Self::SetUser(user) if !user.rights.scope_rules().is_empty() => RELEASE_0_3_FEATURES,
+            Self::SetUser(user) if user.rights.has_rules_of_23() => MIGRATION_FEATURES,
+            Self::SetUser(user) if !user.rights.root().scope_rules().is_empty() => {
+                RELEASE_0_3_FEATURES
+            }
             _ => ACCESS_FEATURES,
         }
     }
@@ -94,10 +97,10 @@ pub enum ChangeError {
         /// The user that has it.
         user: String,
     },
-    /// A removed certificate name could not be remembered, and would be `legacy`.
+    /// A removed certificate name could not be remembered, so its certificate could get another user.
     #[error(
-        "An open cluster remembers at most {REMOVED_CERTIFICATES_MAX} removed certificates; turn \
-         the user off, or run `kelp auth enable` first"
+        "A cluster remembers at most {REMOVED_CERTIFICATES_MAX} removed certificates; turn the user \
+         off, or forget an expired one with `kelp user set legacy --certificate NAME`"
     )]
     TooManyRemoved,
     /// A limit is reached.
@@ -172,7 +175,9 @@ impl AccessTable {
     /// Checks that a change keeps the invariants and limits at the Unix time `now`.
     pub fn check(&self, change: &AccessChange, now: u64, features: u32) -> Result<(), ChangeError> {
         let count = self.removed_certificates.len() + self.certificates_lost_by(change).len();
-        if count > REMOVED_CERTIFICATES_MAX && features >= EXACT_FEATURES && self.is_legacy_on() {
+        let keeps_all =
+            features >= MIGRATION_FEATURES || (features >= EXACT_FEATURES && self.is_legacy_on());
+        if count > REMOVED_CERTIFICATES_MAX && keeps_all {
             return Err(ChangeError::TooManyRemoved);
         }
         match change {
@@ -265,7 +270,7 @@ impl AccessTable {
         rows
     }
 
-    /// Beyond the limit `legacy` is off, so a name that is left out has no user either.
+    /// Only feature version 22 leaves out the names beyond the limit, while `legacy` is off.
     fn update_removed_certificates(&mut self, change: &AccessChange, rows: &mut Vec<Row>) {
         if let AccessChange::SetUser(user) = change {
             for id in user.certificates.iter().map(|name| CertificateId::of(name)) {

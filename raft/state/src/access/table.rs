@@ -165,7 +165,7 @@ impl AccessTable {
 mod tests {
     use super::*;
     use crate::access::{AccessChange, ChangeError};
-    use crate::features::EXACT_FEATURES;
+    use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 
     #[test]
     fn no_change_removes_a_built_in_user_or_weakens_admin() {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_list_of_removed_names_refuses_a_removal_only_while_legacy_is_on() {
+    fn a_full_list_of_removed_names_refuses_a_removal() {
         let ids = (0..).map(CertificateId).take(REMOVED_CERTIFICATES_MAX);
         let mut table = AccessTable {
             removed_certificates: Arc::new(ids.collect()),
@@ -208,6 +208,9 @@ mod tests {
         let refused = Err(ChangeError::TooManyRemoved);
         assert_eq!(table.check(&removal, 0, EXACT_FEATURES), refused);
         table.change(AccessChange::Enable, 0, EXACT_FEATURES);
+        assert_eq!(table.check(&removal, 0, MIGRATION_FEATURES), refused);
+        let off = AccessChange::SetUser(User::clone(table.user("app").unwrap()));
+        assert_eq!(table.check(&off, 0, MIGRATION_FEATURES), Ok(()));
         assert_eq!(table.check(&removal, 0, EXACT_FEATURES), Ok(()));
         table.change(removal, 0, EXACT_FEATURES);
         assert_eq!(table.removed_certificates.len(), REMOVED_CERTIFICATES_MAX);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_redis::acl::{
-    CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, KeyAccess, KeyRule, Rights,
+    CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, KeyAccess, KeyPattern, KeyRule, Rights,
+    SELECTORS_MAX, StoredSelector,
 };
 
 use super::stored::{put_list, put_short, read_flag, read_list, read_text};
@@ -148,18 +149,21 @@ impl User {
             out.put_u8(password.kind as u8);
             out.put_slice(&password.hash);
         });
-        for texts in [&self.certificates[..], self.rights.command_rules()] {
-            put_list(texts, out, |text, out| put_short(text.as_bytes(), out));
+        put_texts(&self.certificates, out);
+        let (root, added) = (
+            self.rights.root().to_stored(),
+            self.rights.added_selectors(),
+        );
+        put_commands_and_keys(&root, out);
+        // Each list is left out unless it is needed, so that older releases can read the user.
+        if !root.scope.is_empty() || !added.is_empty() {
+            put_texts(&root.scope, out);
         }
-        put_list(self.rights.key_rules(), out, |rule, out| {
-            out.put_slice(&[rule.access as u8, rule.is_prefix.into()]);
-            put_short(&rule.key, out);
-        });
-        // Without such rules, release 0.2.0 can read the user.
-        let scope_rules = self.rights.scope_rules();
-        if !scope_rules.is_empty() {
-            put_list(&scope_rules, out, |rule, out| {
-                put_short(rule.as_bytes(), out);
+        if !added.is_empty() {
+            put_list(added, out, |selector, out| {
+                let stored = selector.to_stored();
+                put_commands_and_keys(&stored, out);
+                put_texts(&stored.scope, out);
             });
         }
     }
@@ -171,22 +175,18 @@ impl User {
         let (salt, password_last) = (reader.array()?, reader.u32()?);
         let passwords = read_list(reader, PASSWORDS_MAX, Password::read)?;
         let certificates = read_list(reader, CERTIFICATES_MAX, read_text)?;
-        let command_rules = read_list(reader, COMMAND_RULES_MAX, read_text)?;
-        let key_rules = read_list(reader, KEY_RULES_MAX, |reader| {
-            Ok(KeyRule {
-                access: KeyAccess::from_number(reader.u8()?).ok_or(reader.malformed())?,
-                is_prefix: read_flag(reader)?,
-                key: Bytes::copy_from_slice(reader.short()?),
-            })
-        })?;
-        let mut rights = Rights::from_rules(&name, command_rules, key_rules);
+        let (mut root, mut added) = (read_commands_and_keys(reader)?, Vec::new());
         if !reader.is_empty() {
-            let rules = read_list(reader, SCOPE_RULES_MAX, read_text)?;
-            rights = rights.and_then(|rights| rights.with_scope_rules(&rules));
-            if rules.is_empty() || !rights.as_ref().is_ok_and(|own| own.scope_rules() == rules) {
+            root.scope = read_list(reader, SCOPE_RULES_MAX, read_text)?;
+            let has_selectors = !reader.is_empty();
+            if has_selectors {
+                added = read_list(reader, SELECTORS_MAX, read_selector)?;
+            }
+            if added.is_empty() && (has_selectors || root.scope.is_empty()) {
                 return Err(reader.malformed());
             }
         }
+        let rights = Rights::from_stored(&name, root, added);
         Ok(Self {
             id,
             is_on,
@@ -198,6 +198,38 @@ impl User {
             rights: Arc::new(rights.map_err(|_| reader.malformed())?),
         })
     }
+}
+
+fn put_texts(texts: &[String], out: &mut BytesMut) {
+    put_list(texts, out, |text, out| put_short(text.as_bytes(), out));
+}
+
+fn put_commands_and_keys(selector: &StoredSelector, out: &mut BytesMut) {
+    put_texts(&selector.commands, out);
+    put_list(&selector.keys, out, |rule, out| {
+        out.put_slice(&[rule.access as u8, rule.pattern as u8]);
+        put_short(&rule.key, out);
+    });
+}
+
+fn read_commands_and_keys(reader: &mut SliceReader<'_>) -> Result<StoredSelector, DecodeError> {
+    Ok(StoredSelector {
+        commands: read_list(reader, COMMAND_RULES_MAX, read_text)?,
+        keys: read_list(reader, KEY_RULES_MAX, |reader| {
+            Ok(KeyRule {
+                access: KeyAccess::from_number(reader.u8()?).ok_or(reader.malformed())?,
+                pattern: KeyPattern::from_number(reader.u8()?).ok_or(reader.malformed())?,
+                key: Bytes::copy_from_slice(reader.short()?),
+            })
+        })?,
+        scope: Vec::new(),
+    })
+}
+
+fn read_selector(reader: &mut SliceReader<'_>) -> Result<StoredSelector, DecodeError> {
+    let mut selector = read_commands_and_keys(reader)?;
+    selector.scope = read_list(reader, SCOPE_RULES_MAX, read_text)?;
+    Ok(selector)
 }
 
 impl Password {

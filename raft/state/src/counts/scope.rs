@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use kelp_redis::Span;
-use kelp_redis::acl::Rights;
+use kelp_redis::acl::{ReadFilter, Rights};
 use kelp_redis::cluster::slot_of;
 use kelp_redis::layout::{prefix_span, record_key};
 
@@ -13,13 +13,18 @@ use kelp_redis::layout::{prefix_span, record_key};
 pub struct KeyScope {
     /// Ranges of the engine's keys, in order and without overlap.
     pub(super) spans: Vec<Span>,
+    filter: ReadFilter,
     slots: Option<Range<usize>>,
 }
 
 impl KeyScope {
     /// The keys of `database` that `rights` allow to read.
     pub fn readable(database: u8, rights: &Rights) -> Self {
-        Self::of_ranges(database, rights.readable_ranges())
+        let readable = rights.readable_keys(database);
+        Self {
+            filter: readable.filter,
+            ..Self::of_ranges(database, readable.ranges)
+        }
     }
 
     /// Keeps only the keys of these hash slots.
@@ -37,6 +42,7 @@ impl KeyScope {
             .map(|(start, end)| key(start)..end.map_or_else(|| all.end.clone(), key));
         Self {
             spans: spans.collect(),
+            filter: ReadFilter::default(),
             slots: None,
         }
     }
@@ -45,6 +51,7 @@ impl KeyScope {
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         let at = self.spans.partition_point(|span| span.end <= key);
         self.spans.get(at).is_some_and(|span| span.start <= key)
+            && self.filter.passes(&key[2..])
             && (self.slots.as_ref()).is_none_or(|slots| slots.contains(&slot_of(&key[2..])))
     }
 

@@ -17,7 +17,7 @@ fn of_roles(roles: &[Role]) -> RightsArgs {
 /// The rights of a former administrator with some limits, after these flags.
 fn rights(args: &RightsArgs) -> Rights {
     let mut rights = Rights::all("ann");
-    for limit in ["-select", "db=1", "resetchannels"] {
+    for limit in ["-select", "db=1", "resetchannels", "(+@all ~*)"] {
         rights.apply(limit.as_bytes()).unwrap();
     }
     for rule in args.resets().into_iter().chain(args.rules().unwrap()) {
@@ -41,14 +41,14 @@ fn each_role_replaces_the_rights_with_its_own() {
         let rights = rights(&of_roles(&[role]));
         let allowed = all.into_iter().filter(|action| rights.allow(*action));
         assert_eq!(allowed.collect::<Vec<_>>(), expected, "{role:?}");
-        let writes = rights.allow_all_keys(KeyAccess::Write);
+        let writes = rights.root().allow_all_keys(KeyAccess::Write);
         assert_eq!(writes, expected.contains(&Set), "{role:?}");
         assert_eq!(
             rights.allow_channel(b"c"),
             expected.contains(&Get),
             "{role:?}"
         );
-        assert!(rights.allow_all_databases() && rights.check_named_database(1).is_ok());
+        assert!(rights.root().allow_all_databases() && rights.check_named_database(1).is_ok());
     }
 }
 
@@ -109,7 +109,7 @@ fn channels_and_databases_replace_the_former_ones() {
         ..of_roles(&[role])
     };
     let expected = ["resetchannels", "&a:*", "&b", "db=0,2"];
-    assert_eq!(rights(&limited(Role::Write)).scope_rules(), expected);
+    assert_eq!(rights(&limited(Role::Write)).root().scope_rules(), expected);
     assert!(limited(Role::Backup).rules().is_err());
 }
 
@@ -123,7 +123,7 @@ fn a_limit_on_keys_also_limits_the_channels() {
             ..of_roles(&[Role::Write])
         })
     };
-    let rules = |prefixes, channels| limited(prefixes, channels).channel_rules().unwrap();
+    let rules = |prefixes, channels| limited(prefixes, channels).root().channel_rules().unwrap();
     assert_eq!(rules(&["a:", "b c", "d"], &[]), ["&a:*", "&d*"]);
     assert_eq!(rules(&["a:"], &["news"]), ["&news"]);
     assert_eq!(rules(&[], &[]).len(), 0);
@@ -143,7 +143,7 @@ proptest! {
             keys: vec![OsString::from_vec(key.clone())],
             ..of_roles(&[Role::Read])
         };
-        let expected = KeyRule { access: KeyAccess::Read, key: key.into(), is_prefix: false };
-        prop_assert_eq!(rights(&args).key_rules().to_vec(), [expected]);
+        let expected = KeyRule { access: KeyAccess::Read, key: key.into(), pattern: KeyPattern::Single };
+        prop_assert_eq!(rights(&args).root().key_rules().to_vec(), [expected]);
     }
 }

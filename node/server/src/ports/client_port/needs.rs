@@ -4,7 +4,7 @@
 
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
-use kelp_redis::acl::{Action, Denial, KeyAccess, MissingRight, Rights};
+use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_redis::command::Command;
 use kelp_redis::shard::needs_map;
 use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
@@ -54,8 +54,9 @@ pub(super) fn map(request: &ExtendedRequest<'_>) -> bool {
 
 #[inline]
 fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, MissingRight> {
-    let checked = check_action(rights, request)?;
-    if let Some(database) = database_of(request) {
+    let database = database_of(request);
+    let checked = check_action(rights, database.unwrap_or(0), request)?;
+    if let Some(database) = database {
         rights.check_named_database(database)?;
     }
     Ok(checked)
@@ -86,15 +87,20 @@ pub(super) fn database_of(request: &Request<'_>) -> Option<u8> {
 }
 
 #[inline]
-fn check_action(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, Denial> {
-    let finally = |action| rights.check(action).map(|()| RightsCheck::Final);
+fn check_action(
+    rights: &Rights,
+    database: u8,
+    request: &Request<'_>,
+) -> Result<RightsCheck, MissingRight> {
+    let finally = |action| Ok(rights.check(action).map(|()| RightsCheck::Final)?);
+    let check_key = |action, key, access| rights.check_key(action, database, key, access);
     let again = match *request {
         Request::Hello(_) | Request::Echo { .. } | Request::Session { .. } => Ok(()),
-        Request::Get { key, .. } => rights.check_key(Action::Get, key, KeyAccess::Read),
-        Request::Put { key, .. } => rights.check_key(Action::Set, key, KeyAccess::Write),
-        Request::Delete { key, .. } => rights.check_key(Action::Delete, key, KeyAccess::Write),
-        Request::Expire { key, .. } => rights.check_key(Action::Expire, key, KeyAccess::Write),
-        Request::Incr { key, .. } => rights.check_key(Action::Increment, key, KeyAccess::ReadWrite),
+        Request::Get { key, .. } => check_key(Action::Get, key, KeyAccess::Read),
+        Request::Put { key, .. } => check_key(Action::Set, key, KeyAccess::Write),
+        Request::Delete { key, .. } => check_key(Action::Delete, key, KeyAccess::Write),
+        Request::Expire { key, .. } => check_key(Action::Expire, key, KeyAccess::Write),
+        Request::Incr { key, .. } => check_key(Action::Increment, key, KeyAccess::ReadWrite),
         Request::Cas {
             key,
             condition,
@@ -108,20 +114,20 @@ fn check_action(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, D
                 value,
                 expiry: expiry_in_log(options.expiry),
             };
-            check_operation(rights, &operation)
+            check_operation(rights, database, &operation)
         }
-        Request::Batch { operations, .. } => check_steps(rights, operations),
+        Request::Batch { operations, .. } => check_steps(rights, database, operations),
         Request::Txn { transaction, .. } => transaction
             .comparisons()
-            .try_for_each(|compared| rights.check_key(Action::Get, compared.key, KeyAccess::Read))
-            .and_then(|()| check_steps(rights, transaction.then))
-            .and_then(|()| check_steps(rights, transaction.otherwise)),
+            .try_for_each(|compared| check_key(Action::Get, compared.key, KeyAccess::Read))
+            .and_then(|()| check_steps(rights, database, transaction.then))
+            .and_then(|()| check_steps(rights, database, transaction.otherwise)),
         Request::Scan(scan) => check_scan(rights, &scan),
         Request::Watch(watch) => check_watch(rights, &watch),
         Request::Status => return finally(Action::Status),
         Request::Metrics => return finally(Action::Metrics),
         Request::SlowLog => return finally(Action::SlowLog),
-        Request::Backup { .. } => return check_backup(rights).map(|()| RightsCheck::Final),
+        Request::Backup { .. } => return Ok(check_backup(rights).map(|()| RightsCheck::Final)?),
         Request::Members { change, .. } => {
             return members_action(change).map_or(Ok(RightsCheck::Final), finally);
         }
@@ -129,17 +135,22 @@ fn check_action(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, D
     again.map(|()| RightsCheck::Repeated)
 }
 
-pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Denial> {
+pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), MissingRight> {
     if !watch.is_prefix {
-        return rights.check_key(Action::Watch, watch.key, KeyAccess::Read);
+        return rights.check_key(Action::Watch, watch.database, watch.key, KeyAccess::Read);
     }
     let end = key_after_prefix(watch.key);
-    rights.check_range(Action::Watch, (watch.key, end.as_deref()), KeyAccess::Read)
+    rights.check_range(
+        Action::Watch,
+        watch.database,
+        (watch.key, end.as_deref()),
+        KeyAccess::Read,
+    )
 }
 
-fn check_steps(rights: &Rights, steps: Operations<'_>) -> Result<(), Denial> {
+fn check_steps(rights: &Rights, database: u8, steps: Operations<'_>) -> Result<(), MissingRight> {
     let mut steps = steps.steps();
-    steps.try_for_each(|step| check_operation(rights, &operation_of_step(step)))
+    steps.try_for_each(|step| check_operation(rights, database, &operation_of_step(step)))
 }
 
 /// The request `members` also carries reports and requests about users.

@@ -18,6 +18,7 @@ use kelp_wire::{
 
 use super::session::RequestMark;
 use super::{answer, entry_types};
+use crate::access::Access;
 use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::scan::half_open;
@@ -55,6 +56,7 @@ pub(super) enum Read {
         /// They decide what a listing shows.
         rights: Arc<Rights>,
         slot_guard: Arc<SlotGuard>,
+        access: Arc<Access>,
     },
 }
 
@@ -92,24 +94,28 @@ impl Read {
     pub(super) fn check(&self, rights: &Rights) -> Result<(), MissingRight> {
         let database = match self {
             Self::Get { database, key, .. } => {
-                rights.check_key(Action::Get, key, KeyAccess::Read)?;
+                rights.check_key(Action::Get, *database, key, KeyAccess::Read)?;
                 database
             }
             Self::Scan(job) => {
-                check_range(rights, &job.range.start, &job.range.end)?;
+                check_range(rights, job.range.database, &job.range.start, &job.range.end)?;
                 &job.range.database
             }
             Self::Transaction {
                 database,
                 transaction,
             } => {
-                check_operation(rights, &OperationRef::Transaction(transaction.borrow()))?;
+                check_operation(
+                    rights,
+                    *database,
+                    &OperationRef::Transaction(transaction.borrow()),
+                )?;
                 database
             }
             Self::Redis {
                 database, request, ..
             } => {
-                rights.check_request(request)?;
+                rights.check_request_in(*database, request)?;
                 database
             }
         };
@@ -195,6 +201,7 @@ impl Read {
                 request,
                 rights,
                 slot_guard,
+                access,
             } => {
                 let seed = mark.started.as_nanos();
                 let redis = view
@@ -204,6 +211,7 @@ impl Read {
                 let Some(outcome) = limit.execute(redis, *database, request)? else {
                     return Ok(None);
                 };
+                access.log_script_refusals(&outcome);
                 let reply = outcome.reply.encode(request.version);
                 Ok(Some(answer::redis_read(
                     out,

@@ -3,48 +3,68 @@
 //! A report has only the start of a key, and not its database. So a user with a limit on databases
 //! sees no key.
 
-use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_redis::acl::{Action, KeyAccess, Rights, Selector};
+use kelp_wire::key_after_prefix;
 
 use super::KeyStart;
 
 /// The keys that a report shows to one user.
 pub struct VisibleKeys {
-    /// Escaped, each with whether it is a prefix. An escaped key starts with an escaped prefix
-    /// exactly if the bytes do.
-    rules: Vec<(String, bool)>,
+    /// Those that allow `get` in all databases.
+    selectors: Vec<Selector>,
 }
 
 impl VisibleKeys {
     pub fn of(rights: &Rights) -> Self {
-        let reads = rights.allow(Action::Get)
-            && rights.allow_all_databases()
-            && rights.check_named_database(1).is_ok();
-        let rules = rights.key_rules().iter().filter(|rule| {
-            let is_decisive = rule.is_prefix || KeyStart::is_whole(&rule.key);
-            reads && rule.access != KeyAccess::Write && is_decisive
-        });
-        let rules = rules.map(|rule| (rule.key.escape_ascii().to_string(), rule.is_prefix));
+        let selects = (0..=u8::MAX).all(|database| rights.check_named_database(database).is_ok());
+        let reads =
+            |own: &&Selector| selects && own.allow(Action::Get) && own.allow_all_databases();
         Self {
-            rules: rules.collect(),
+            selectors: rights.selectors().filter(reads).cloned().collect(),
         }
     }
 
     /// Whether it has every key, so that a report may also show values and other arguments.
     pub(crate) fn has_all(&self) -> bool {
-        let mut rules = self.rules.iter();
-        rules.any(|(key, is_prefix)| key.is_empty() && *is_prefix)
+        let mut selectors = self.selectors.iter();
+        selectors.any(|own| own.allow_all_keys(KeyAccess::Read))
     }
 
     /// Whether it has the key with this start, which is the whole key or at least a [`KeyStart`].
     pub(crate) fn has(&self, start: &[u8]) -> bool {
-        self.has_escaped(&start.escape_ascii().to_string())
+        let mut selectors = self.selectors.iter();
+        if KeyStart::is_whole(start) {
+            return selectors.any(|own| own.allow_key(start, KeyAccess::Read));
+        }
+        let end = key_after_prefix(start);
+        selectors.any(|own| own.allow_range((start, end.as_deref()), KeyAccess::Read))
     }
 
     /// The same for a start as `escape_ascii` writes it.
     pub fn has_escaped(&self, start: &str) -> bool {
-        let mut rules = self.rules.iter();
-        rules.any(|(key, is_prefix)| start == key || (*is_prefix && start.starts_with(key)))
+        self.has_all() || unescape(start).is_some_and(|start| self.has(&start))
     }
+}
+
+/// The reverse of `escape_ascii`.
+fn unescape(text: &str) -> Option<Vec<u8>> {
+    let (mut rest, mut bytes) = (text.bytes(), Vec::new());
+    while let Some(byte) = rest.next() {
+        bytes.push(match byte {
+            b'\\' => match rest.next()? {
+                b't' => b'\t',
+                b'r' => b'\r',
+                b'n' => b'\n',
+                b'x' => {
+                    let digits = [rest.next()?, rest.next()?];
+                    u8::from_str_radix(str::from_utf8(&digits).ok()?, 16).ok()?
+                }
+                quoted => quoted,
+            },
+            plain => plain,
+        });
+    }
+    Some(bytes)
 }
 
 #[cfg(test)]
@@ -54,7 +74,7 @@ mod tests {
     fn visible(rules: &str) -> VisibleKeys {
         let mut rights = Rights::none("ann");
         for rule in rules.split(' ') {
-            rights.apply(rule.as_bytes()).unwrap();
+            rights.apply(rule.replace(',', " ").as_bytes()).unwrap();
         }
         VisibleKeys::of(&rights)
     }
@@ -72,6 +92,10 @@ mod tests {
             "~k12* +@read",
             "~* +@read db=1",
             "~* +@read -select",
+            "~* +@read +select|0 +select|1",
+            "~*2 +@read",
+            "+get (+set,~*)",
+            "(+get,~*,db=1)",
         ] {
             let visible = visible(rules);
             assert!(!visible.has(b"k1") && !visible.has_all(), "{rules}");
@@ -79,5 +103,20 @@ mod tests {
         let start = "k".repeat(32);
         let exact = visible(&format!("~{start} +@read"));
         assert!(!exact.has(start.as_bytes()), "the key may be longer");
+    }
+
+    #[test]
+    fn a_glob_shows_the_start_of_a_key_only_if_it_matches_whatever_follows() {
+        let start = format!("{}.tmp", "k".repeat(28));
+        assert!(visible("(+get,~*.tmp)").has(b"k.tmp"));
+        assert!(!visible("~*.tmp +get").has(start.as_bytes()));
+        assert!(visible("~*.t?p* +get").has(start.as_bytes()));
+        assert!(visible("~?? +get").has_escaped(r"\xff\n"));
+    }
+
+    #[test]
+    fn each_byte_is_unescaped() {
+        let all: Vec<_> = (0..=u8::MAX).collect();
+        assert_eq!(unescape(&all.escape_ascii().to_string()), Some(all));
     }
 }

@@ -1,6 +1,7 @@
 //! Turns the outcomes of writes, and the refusals of the lane, into replies and failures.
 
 use kelp_raft::{CommandReply, ReplyStatus, value_bytes_max};
+use kelp_redis::acl::{MissingRight, with_advice};
 use kelp_wire::{RespEncoder, Status};
 
 use crate::access;
@@ -79,9 +80,17 @@ pub(super) fn access_failure(refusal: &access::AccessRefusal, user: &str) -> Fai
             Failure::of("WRONGPASS invalid username-password pair or user is disabled.")
                 .caused_by(Status::Refused)
         }
-        access::AccessRefusal::Denied(denial) => denial.error(user).into(),
+        access::AccessRefusal::Denied(missing) => {
+            denial_failure(missing, user, missing.command_rule().as_slice())
+        }
         temporary => Failure::unavailable(temporary.text(user)),
     }
+}
+
+/// The refusal of a command that `rules` would allow.
+pub(super) fn denial_failure(missing: &MissingRight, user: &str, rules: &[String]) -> Failure {
+    let text = with_advice(missing.text(user), rules);
+    kelp_redis::Error::new(format!("NOPERM {text}")).into()
 }
 
 /// The failure in a reply of the state machine, if it has one.

@@ -279,6 +279,7 @@ impl RedisContext {
             self.writing_scripts.add(call);
         }
         if !needs_proposal(&outcome) {
+            self.port.access.log_script_refusals(&outcome);
             Ok(call.answered(&outcome.reply))
         } else if is_long_read(&outcome) {
             drop(outcome);

@@ -82,8 +82,7 @@ pub(super) fn send_messages_first(parts: &mut Parts) {
 /// which the user may not read.
 fn is_for_others(parts: &Parts, message: &Reply) -> bool {
     notified_key(message).is_some_and(|(database, key)| {
-        !parts.connection.login.may_read(key)
-            || database.is_some_and(|database| !parts.connection.login.may_use(database))
+        !parts.connection.login.may_read(database, key)
             || (parts.connection.is_cluster() && !is_notified_here(parts, key))
     })
 }

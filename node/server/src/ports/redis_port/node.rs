@@ -16,6 +16,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_redis::Reply;
+use kelp_redis::acl::Action;
 use kelp_redis::command::Command;
 use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand, SlowCommand};
 use kelp_wire::RespVersion;
@@ -139,6 +140,13 @@ impl NodeCall {
             let rights = rights_of(&self.context, self.actor.credential)?;
             answers.retain(|name| bytes_of(name).is_some_and(|name| rights.allow_channel(&name)));
         }
+        if command == AllNodesCommand::ClientList {
+            let rights = rights_of(&self.context, self.actor.credential)?;
+            if !rights.allow(Action::ListClients) {
+                answers
+                    .retain(|line| bytes_of(line).is_some_and(|line| is_of(&line, rights.user())));
+            }
+        }
         if is_kill || command == AllNodesCommand::ClientPause {
             let (by, command) = (&self.by, self.command.name);
             tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");
@@ -179,6 +187,12 @@ fn role(context: &RedisContext) -> Reply {
             Reply::Integer(-1),
         ]
     })
+}
+
+/// Whether a line of CLIENT LIST is of this user. No value in it has a space.
+fn is_of(line: &[u8], user: &str) -> bool {
+    let mut fields = line.split(|byte| *byte == b' ');
+    fields.any(|field| field.strip_prefix(b"user=") == Some(user.as_bytes()))
 }
 
 fn merge(command: AllNodesCommand, arguments: &[Bytes], answers: &[Reply]) -> Result<Reply> {

@@ -8,7 +8,6 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_raft::shard::{Coverage, SLOT_END, Served};
 use kelp_raft::{Operation, ReplyStatus, Revision, ScanRange, StateView};
-use kelp_redis::acl::MissingRight;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::{Glob, Reply, Request};
@@ -113,8 +112,7 @@ impl Part<'_> {
             reverse: query.is_reverse,
         };
         if command.is_none() {
-            let checked =
-                check_range(&rights, &range.start, &range.end).map_err(MissingRight::from);
+            let checked = check_range(&rights, range.database, &range.start, &range.end);
             let checked = checked.and_then(|()| rights.check_named_database(range.database));
             checked.map_err(|missing| {
                 Failure::with_status(Status::Refused, missing.detailed_text(rights.user()))

@@ -1,13 +1,13 @@
 //! Reads that wait for a view, and those that walk the keys: SCAN and KEYS.
 //!
-//! They visit only the ranges that the user may read.
+//! They visit only the ranges in which the user may read keys, and filter those of its glob patterns.
 
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
-use kelp_redis::acl::Rights;
+use kelp_redis::acl::{ReadFilter, Rights};
 use kelp_redis::arguments::{integer, is, keyword};
 use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
@@ -180,7 +180,7 @@ impl KeyFilter {
         let mut last = None;
         let mut reached = None;
         let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
-        let ranges = readable(rights, database, prefix, self.after.as_deref());
+        let (ranges, filter) = readable(rights, database, prefix, self.after.as_deref());
         let steps = ranges.flat_map(|range| {
             let mut steps = view
                 .scan(range)
@@ -214,7 +214,10 @@ impl KeyFilter {
             count += 1;
             bytes += key.len();
             let has_type = self.kind.as_ref().is_none_or(|name| is(name, kind.name()));
-            if has_type && self.pattern.as_ref().is_none_or(|glob| glob.matches(&key)) {
+            if has_type
+                && filter.passes(&key)
+                && self.pattern.as_ref().is_none_or(|glob| glob.matches(&key))
+            {
                 keys.push(key.clone());
             }
             last = Some(key);
@@ -239,7 +242,7 @@ pub(super) fn keys(
 ) -> Result<Option<Reply>, StateError> {
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
     let mut keys_left = limit.walked_keys_max;
-    let ranges = readable(rights, database, pattern.prefix(), None);
+    let (ranges, filter) = readable(rights, database, pattern.prefix(), None);
     let scans = ranges.map(|range| view.scan(range).with_collections().without_values());
     for step in scans.flat_map(|scan| scan.steps(SKIPPED_STEP)) {
         let (count, key) = match step? {
@@ -250,6 +253,7 @@ pub(super) fn keys(
             return Ok(None);
         };
         keys_left = left;
+        let key = key.filter(|key| filter.passes(key));
         let Some(key) = key.filter(|key| slots.is_none_or(|own| own.contains(&slot_of(key))))
         else {
             continue;
@@ -285,29 +289,30 @@ pub(super) fn records(
     database: u8,
     prefix: &[u8],
 ) -> impl Iterator<Item = Result<(Bytes, Record), StateError>> {
-    readable(rights, database, prefix, None)
-        .flat_map(|range| view.scan(range).with_collections().without_values())
+    let (ranges, filter) = readable(rights, database, prefix, None);
+    let all = ranges.flat_map(|range| view.scan(range).with_collections().without_values());
+    all.filter(move |found| found.as_ref().map_or(true, |(key, _)| filter.passes(key)))
 }
 
-/// The ranges of the readable keys that have a prefix and follow `after`, in order. Some may be empty.
+/// The ranges of the readable keys that have a prefix and follow `after`, in order, and the filter
+/// for their keys. Some may be empty.
 fn readable(
     rights: &Rights,
     database: u8,
     prefix: &[u8],
     after: Option<&[u8]>,
-) -> impl Iterator<Item = ScanRange> + use<> {
+) -> (impl Iterator<Item = ScanRange> + use<>, ReadFilter) {
     let next = after.map(|after| Bytes::from([after, &[0]].concat()));
     let first = Bytes::copy_from_slice(prefix).max(next.unwrap_or_default());
     let last = key_after_prefix(prefix);
-    rights
-        .readable_ranges()
-        .into_iter()
-        .map(move |(start, end)| {
-            let end = end.into_iter().chain(last.clone()).min();
-            ScanRange {
-                start: Bound::Included(start.max(first.clone())),
-                end: end.map_or(Bound::Unbounded, Bound::Excluded),
-                ..ScanRange::all(database)
-            }
-        })
+    let readable = rights.readable_keys(database);
+    let ranges = readable.ranges.into_iter().map(move |(start, end)| {
+        let end = end.into_iter().chain(last.clone()).min();
+        ScanRange {
+            start: Bound::Included(start.max(first.clone())),
+            end: end.map_or(Bound::Unbounded, Bound::Excluded),
+            ..ScanRange::all(database)
+        }
+    });
+    (ranges, readable.filter)
 }

@@ -63,9 +63,7 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// A backup holds all values of all databases.
 pub(crate) fn check_backup(rights: &Rights) -> Result<(), Denial> {
-    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)?;
-    let has_all = rights.allow_all_databases();
-    has_all.then_some(()).ok_or(Denial::Range)
+    rights.check_all_keys(Action::Backup, KeyAccess::Read)
 }
 
 /// One request of the backup protocol.

@@ -11,8 +11,8 @@ const RIGHTS: [(&str, &str, &str); 5] = [
     ("free", "-@all", "free"),
     ("read", "+@read", "free read"),
     ("write", "+@write", "free write"),
-    ("all", "+@all", "free read write all"),
-    ("admins", "+@admin", "free admins"),
+    ("all", "+@all", "free read write all reports"),
+    ("admins", "+@admin", "free admins reports"),
 ];
 
 /// The right, the first arguments, and the commands. The keys `r`, `w` and `x` are read, written or
@@ -126,12 +126,13 @@ const ROWS: &[(&str, &str, &str)] = &[
         "cluster|countkeysinslot cluster|getkeysinslot cluster|slot-stats",
     ),
     ("all", "*w", "script|flush"),
+    ("reports", "", "client|list config|get"),
     (
         "admins",
         "",
         "acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save \
-        acl|setuser acl|users client|kill client|list client|no-evict client|pause client|unblock \
-        client|unpause config|get config|resetstat config|set latency|doctor latency|histogram \
+        acl|setuser acl|users client|kill client|no-evict client|pause client|unblock \
+        client|unpause config|resetstat config|set latency|doctor latency|histogram \
         latency|history latency|latest latency|reset module|list pfselftest slowlog|get slowlog|len \
         slowlog|reset",
     ),

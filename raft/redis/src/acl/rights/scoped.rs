@@ -1,68 +1,20 @@
-//! The checks that also cover a user's channels and databases.
+//! The checks of Redis commands and requests.
 
 use bytes::Bytes;
 
 use super::Rights;
 use crate::Request;
 use crate::acl::scope::{CHECK_STEPS_MAX, ScopedCall};
-use crate::acl::{Denial, MissingRight, RuleError};
+use crate::acl::{Denial, KeyAccess, MissingRight};
 use crate::command::Command;
-use crate::table::{self, Flag, Spec};
+use crate::table::{Flag, Spec};
 
 impl Rights {
-    /// The rules that limit channels and databases; none for a user who has all.
-    pub fn scope_rules(&self) -> Vec<String> {
-        let channels = self.channel_rules().into_iter().flat_map(|rules| {
-            let reset = std::iter::once("resetchannels".to_owned());
-            reset.chain(rules)
-        });
-        channels.chain(self.database_rule()).collect()
-    }
-
-    /// Adds the stored form of [`Rights::scope_rules`].
-    pub fn with_scope_rules(mut self, rules: &[String]) -> Result<Self, RuleError> {
-        for rule in rules {
-            let applied = self.scope.apply(rule.as_bytes());
-            applied.ok_or(RuleError::Syntax)??;
-        }
-        Ok(self)
-    }
-
-    /// The rules with `&`; `None` for a user who has all channels.
-    pub fn channel_rules(&self) -> Option<Vec<String>> {
-        self.scope.channel_rules()
-    }
-
-    /// Whether a rule matches this channel.
-    pub fn allow_channel(&self, channel: &[u8]) -> bool {
-        self.scope.allow_channel(channel, &mut { CHECK_STEPS_MAX })
-    }
-
-    /// The rule about databases; `None` for a user who has all.
-    pub fn database_rule(&self) -> Option<String> {
-        self.scope.database_rule()
-    }
-
-    /// Whether no rule limits the databases.
-    #[inline]
-    pub fn allow_all_databases(&self) -> bool {
-        self.scope.databases().is_none()
-    }
-
-    /// Checks the access to the keys of a database.
-    #[inline]
-    pub fn check_database(&self, database: u8) -> Result<(), MissingRight> {
-        self.scope.check_database(database)
-    }
-
-    /// Like `check_database`, for a request that names its database instead of sending SELECT.
-    #[inline]
-    pub fn check_named_database(&self, database: u8) -> Result<(), MissingRight> {
-        let may_select = || table::find(b"select").is_some_and(|row| self.commands.has_row(row));
-        if database != 0 && !may_select() {
-            return Err(Denial::Command("select").into());
-        }
-        self.check_database(database)
+    /// Checks the name and the keys of a Redis command whose arity is right; `check_in` checks all.
+    /// The commands of a script are checked as it runs.
+    pub fn check_command(&self, spec: &Spec, arguments: &[Bytes]) -> Result<(), Denial> {
+        let checked = self.check_any(|own| Ok(own.check_command(spec, arguments)?));
+        checked.map_err(|missing| missing.to_denial())
     }
 
     /// Like `check_command`, with the channels and databases of a command that runs in `database`.
@@ -80,18 +32,37 @@ impl Rights {
         self.check_within(call, &mut { CHECK_STEPS_MAX })
     }
 
-    /// Like `surely_allow`, as a part of `check_in`.
+    /// A part of `check_in` that needs only the first argument, for commands that are parsed in
+    /// place. If it returns false, the command may still be allowed.
     #[inline]
     pub fn surely_allow_in(&self, database: u8, spec: &Spec, first_argument: &[u8]) -> bool {
-        self.surely_allow(spec, first_argument)
-            && (self.scope.is_all()
-                || (self.allow_all_databases() && !spec.has(Flag::PubSub))
-                || (spec.group == "string" && self.check_database(database).is_ok()))
+        let root = &self.root;
+        root.surely_allow(spec, first_argument)
+            && (root.scope.is_all()
+                || (root.allow_all_databases() && !spec.has(Flag::PubSub))
+                || (spec.group == "string" && root.allow_database(database)))
     }
 
-    /// Like `check_request`, with the channels and databases of a request that starts in `database`.
+    /// Checks the watched keys and the commands of a request that starts in `database`. An invalid
+    /// command fails later.
     pub fn check_request_in(&self, database: u8, request: &Request) -> Result<(), MissingRight> {
         self.check_request_within(database, request, &mut { CHECK_STEPS_MAX })
+    }
+
+    /// Whether a rule about keys is a glob pattern.
+    #[inline]
+    pub(crate) fn has_globs(&self) -> bool {
+        self.glob_count() > 0
+    }
+
+    /// The most steps that the keys of a command take in the glob patterns.
+    pub(crate) fn glob_work(&self, arguments: &[Bytes]) -> u64 {
+        let Ok(command) = Command::resolve_any(arguments) else {
+            return 0;
+        };
+        let (command, arguments) = command.innermost(arguments);
+        let keys = command.keys_of(arguments).into_iter();
+        (keys.map(Bytes::len).sum::<usize>() * self.glob_count()) as u64
     }
 
     /// Like `check_in`, and takes the work of matching channels from `steps`.
@@ -100,8 +71,22 @@ impl Rights {
         call: ScopedCall<'_>,
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
-        self.check_command(call.command, call.arguments)?;
-        self.scope.check(call, steps)
+        if self.added.is_empty() {
+            return self.root.check(call, steps);
+        }
+        let Some((command, arguments)) = call.command.wrapped(call.arguments) else {
+            return self.check_any(|own| own.check(call, steps));
+        };
+        // Another selector may allow the command that it wraps.
+        if !call.command.has(Flag::Internal) {
+            self.check_any(|own| Ok(own.check_name(call.command, call.arguments)?))?;
+        }
+        let wrapped = ScopedCall {
+            command,
+            arguments,
+            ..call
+        };
+        self.check_within(wrapped, steps)
     }
 
     /// Like `check_request_in`, and takes the work of matching channels from `steps`.
@@ -111,26 +96,42 @@ impl Rights {
         request: &Request,
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
-        self.check_request(request)?;
-        if self.scope.is_all() {
-            return Ok(());
+        let watches = request.watches.iter().filter(|watch| !watch.key.is_empty());
+        let is_root_alone = self.added.is_empty();
+        if is_root_alone {
+            // All names and keys come first: which refusal a request gets is part of the log format.
+            for watch in watches.clone() {
+                self.root.check_access(&watch.key, KeyAccess::Read)?;
+            }
+            for logged in &request.commands {
+                self.root.check_logged(logged)?;
+            }
+            if self.root.scope.is_all() {
+                return Ok(());
+            }
         }
-        for watch in request.watches.iter().filter(|watch| !watch.key.is_empty()) {
-            self.check_database(watch.database)?;
+        for watch in watches {
+            self.check_any(|own| {
+                own.check_access(&watch.key, KeyAccess::Read)?;
+                own.scope.check_database(watch.database)
+            })?;
         }
         for logged in &request.commands {
             let (Ok(command), arguments) = (Command::resolve_any(logged), &logged[..]) else {
                 continue;
             };
-            if command.has(Flag::Internal) && command.wrapped(arguments).is_none() {
-                continue;
-            }
             let call = ScopedCall {
                 database,
                 command,
                 arguments,
             };
-            self.scope.check(call, steps)?;
+            if command.has(Flag::Internal) && command.wrapped(arguments).is_none() {
+                self.check_any(|own| Ok(own.check_logged(arguments)?))?;
+            } else if is_root_alone {
+                self.root.scope.check(call, steps)?;
+            } else {
+                self.check_within(call, steps)?;
+            }
             database = command.selected_database(arguments).unwrap_or(database);
         }
         Ok(())

@@ -120,6 +120,14 @@ fn only_its_name_forbids_a_command_that_needs_no_right() {
         ("-select -@all +@read", "select 1", false),
         ("-select +@connection", "select 1", true),
         ("-select +@all -@all", "select 1", true),
+        ("-@all +select|1", "select 1", true),
+        ("-@all +select|1", "select 2", false),
+        ("-@all +select|1 +select|2", "select 1", true),
+        ("-@all +select|1 -@all", "select 2", false),
+        ("-@all +select|1 -@connection", "select 1", false),
+        ("-select +select|1 -select", "select 1", false),
+        ("+select|1", "select 2", true),
+        ("-@all -quit -hello -reset -auth", "auth a", true),
         ("-@dangerous", "info", true),
         ("-info", "info", false),
         ("-client +client|id", "client setname a", false),
@@ -141,9 +149,15 @@ fn a_forbidden_category_covers_what_it_covers_in_redis() {
 }
 
 #[test]
-fn release_0_2_ignores_what_only_this_release_enforces() {
-    assert_eq!(rights("+@all -get").as_in_release_0_2(), None);
-    let older = rights("~* +@all -select -@keyspace").as_in_release_0_2();
+fn an_older_feature_version_ignores_what_only_a_later_one_enforces() {
+    let own = rights("~* +@all -@fast");
+    let (older, command) = (own.at_features(22).unwrap(), split("move a 1"));
+    let spec = table::resolve(&command).unwrap();
+    assert!(older.check_command(spec, &command).is_ok());
+    assert!(own.check_command(spec, &command).is_err() && own.at_features(23).is_none());
+
+    assert_eq!(rights("+@all -get").at_features(8), None);
+    let older = rights("~* +@all -select -@keyspace").at_features(8);
     let older = older.unwrap();
     for (command, expected) in [("select 1", true), ("flushall", true), ("del a", false)] {
         let command = split(command);
@@ -153,15 +167,17 @@ fn release_0_2_ignores_what_only_this_release_enforces() {
 }
 
 #[test]
-fn commands_that_kelp_lacks_can_be_forbidden_but_not_granted() {
-    let rules = "-debug -SHUTDOWN -config|rewrite -cluster|reset -debug|sleep -json.set -@search";
+fn commands_that_kelp_lacks_can_be_named() {
+    let rules = "-debug -SHUTDOWN -config|rewrite -cluster|reset -debug|sleep -json.set -@search +psync -quit -auth";
     let own = rights(&format!("+@all {rules}"));
-    assert_eq!(own.to_string(), format!("+@all {}", rules.to_lowercase()));
+    assert_eq!(
+        own.to_string(),
+        format!("&* +@all {}", rules.to_lowercase())
+    );
     for (rule, expected) in [
-        ("+debug", RuleError::Unknown),
+        ("+debu", RuleError::Unknown),
         ("-flushal", RuleError::Unknown),
         ("-config|sett", RuleError::Unknown),
-        ("-auth", RuleError::Unenforceable),
         ("db=", RuleError::Database),
         ("db=1,256", RuleError::Database),
         ("&a b", RuleError::Channel(1_024)),

@@ -12,7 +12,7 @@ mod buffers;
 use std::cell::{OnceCell, RefCell};
 
 use bytes::Bytes;
-use kelp_redis::acl::Rights;
+use kelp_redis::acl::ScriptRefusal;
 use kelp_redis::shard::{SharedTable, SlotCheck, Violation};
 use kelp_redis::{
     Class, Context, Environment, Event, HELD_BYTES_MAX, Kind, Outcome, Overlay, Reply, Request,
@@ -29,7 +29,7 @@ use super::pop_journal::PopJournal;
 use super::put_back::{may_be_put_back, take_pop_revision};
 use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
-use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::shard::{PublishCount, moved};
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
@@ -78,6 +78,8 @@ pub struct RedisEffects {
     pub large_replies: Vec<(NodeId, Revision, Bytes)>,
     /// The scripts that broke the slot rule during a check, with the node that sent each.
     pub violations: Vec<(NodeId, Violation)>,
+    /// The commands that scripts have called without the right, with the node that sent each.
+    pub script_refusals: Vec<(NodeId, ScriptRefusal)>,
     /// The work that the requests were charged.
     pub work: u64,
     /// The count with this entry, if it has messages that other shards must not miss.
@@ -237,8 +239,7 @@ impl Execution<'_> {
         }
         let user = self.access.restricted_user().cloned();
         let rights = user.as_ref().map(|user| &*user.rights);
-        let older = rights.filter(|_| self.features < RELEASE_0_3_FEATURES);
-        let older = older.and_then(Rights::as_in_release_0_2);
+        let older = rights.and_then(|rights| rights.at_features(self.features));
         let rights = older.as_ref().or(rights);
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
         let user_id = self.user_id().0;
@@ -249,6 +250,9 @@ impl Execution<'_> {
             let context = context.of_user(user_id).with_slot_check(slots);
             context.execute_as(request, rights)
         })?;
+        for refusal in outcome.script_refusals.drain(..) {
+            self.redis.effects.script_refusals.push((node, refusal));
+        }
         if self.features >= EXACT_FEATURES && may_be_put_back(request) {
             self.mark_popped(first_change)?;
             if request.reports_revision && first_change < self.changes.len() {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::access::*;
-use crate::features::EXACT_FEATURES;
+use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 use crate::testing::golden;
 
 const APP: Credential = Credential::Password {
@@ -78,11 +78,12 @@ fn access(expected: Option<u64>, change: AccessChange) -> Command {
     Operation::Access { command }.command(0)
 }
 
+/// A semicolon separates the rules within a selector.
 fn user(name: &str, rules: &str) -> User {
     let mut user = User::new(name);
     for rule in rules.split_whitespace() {
         Arc::make_mut(&mut user.rights)
-            .apply(rule.as_bytes())
+            .apply(rule.replace(';', " ").as_bytes())
             .unwrap();
     }
     user.is_on = true;
@@ -152,6 +153,37 @@ fn a_user_with_channels_and_databases_has_its_golden_encoding() {
     assert_eq!(User::decode(&scoped.encode()).unwrap(), scoped);
     // Release 0.2.0 refuses any bytes after a user.
     let empty_list = [&user("app", "").encode()[..], &[0, 0]].concat();
+    assert!(User::decode(&empty_list).is_err());
+}
+
+#[test]
+fn globs_selectors_and_first_arguments_need_feature_version_23() {
+    for rules in ["+del ~*k", "(+del;~k)", "+del|k ~*"] {
+        let mut cluster = Cluster::at(EXACT_FEATURES);
+        assert_eq!(
+            cluster.change(set_user("app", rules)),
+            ReplyStatus::Malformed
+        );
+        cluster.run(Credential::Anonymous, &raise(MIGRATION_FEATURES).command(0));
+        assert_eq!(cluster.change(set_user("app", rules)), ReplyStatus::Ok);
+        for (command, expected) in [
+            (remove("k").command(0), ReplyStatus::NotFound),
+            (remove("j").command(0), ReplyStatus::Forbidden),
+            (redis_command("del k"), ReplyStatus::Ok),
+            (redis_command("del j"), ReplyStatus::Forbidden),
+        ] {
+            cluster.check(APP, &command, expected);
+        }
+    }
+}
+
+#[test]
+fn a_user_with_globs_and_selectors_has_its_golden_encoding() {
+    let own = user("app", "+get +select|1 %R~*:[ab] (+set;~a?;&b;db=1) (&*)");
+    let seed = golden::join([[&[1], &own.encode()[..]].concat()]);
+    golden::check("state_user_with_selectors.bin", &seed);
+    assert_eq!(User::decode(&own.encode()).unwrap(), own);
+    let empty_list = [&user("app", "db=1").encode()[..], &[0, 0]].concat();
     assert!(User::decode(&empty_list).is_err());
 }
 

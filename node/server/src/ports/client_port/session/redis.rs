@@ -59,6 +59,7 @@ impl Session {
                     request,
                     rights,
                     slot_guard: Arc::clone(self.port.replica.raft.slot_guard()),
+                    access: Arc::clone(&self.port.access),
                 },
                 options,
             );

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use kelp_raft::NodeId;
-use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
+use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_wire::{Scan, ScanBound, key_after_prefix};
 
 use super::cursor::Cursor;
@@ -70,20 +70,32 @@ impl Bounds {
 
 /// Checks the range that the page covers, which a forged cursor cannot widen unnoticed. An invalid
 /// scan passes, and is refused later.
-pub(crate) fn check_scan(rights: &Rights, scan: &Scan<'_>) -> Result<(), Denial> {
-    if rights.allow_all_keys(KeyAccess::Read) {
-        return rights.check(Action::Scan);
+pub(crate) fn check_scan(rights: &Rights, scan: &Scan<'_>) -> Result<(), MissingRight> {
+    let root = rights.root();
+    if root.allow(Action::Scan)
+        && root.allow_all_keys(KeyAccess::Read)
+        && root.allow_database(scan.database)
+    {
+        return Ok(());
     }
-    Bounds::of(scan).map_or(Ok(()), |own| check_range(rights, &own.start, &own.end))
+    Bounds::of(scan).map_or(Ok(()), |own| {
+        check_range(rights, scan.database, &own.start, &own.end)
+    })
 }
 
 pub(crate) fn check_range(
     rights: &Rights,
+    database: u8,
     start: &Bound<Bytes>,
     end: &Bound<Bytes>,
-) -> Result<(), Denial> {
+) -> Result<(), MissingRight> {
     let (start, end) = half_open(start, end);
-    rights.check_range(Action::Scan, (&start, end.as_deref()), KeyAccess::Read)
+    rights.check_range(
+        Action::Scan,
+        database,
+        (&start, end.as_deref()),
+        KeyAccess::Read,
+    )
 }
 
 /// The range of the page of a valid scan.

@@ -1,6 +1,6 @@
 //! The client of a connection: its address, its user and its connection slot.
 
-use kelp_redis::acl::{KeyAccess, MissingRight, Rights};
+use kelp_redis::acl::{KeyAccess, MissingRight, Rights, Selector};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::table::Handler;
 use kelp_seams::Monotonic;
@@ -113,22 +113,31 @@ impl Login {
         checked.map_err(|refusal| access_failure(&refusal, self.gate.user_name()))
     }
 
-    /// Whether a message may name this key.
-    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
-        let user = self.gate.user();
-        user.is_some_and(|user| user.rights.allow_key(key, KeyAccess::Read))
+    /// Whether a message may name this key of a database. Without one, any selector counts.
+    pub(crate) fn may_read(&self, database: Option<u8>, key: &[u8]) -> bool {
+        self.selectors().any(|own| {
+            own.allow_key(key, KeyAccess::Read)
+                && database.is_none_or(|database| own.allow_database(database))
+        })
     }
 
-    /// Whether a message may name the keys of this database.
-    pub(crate) fn may_use(&self, database: u8) -> bool {
-        let user = self.gate.user();
-        user.is_some_and(|user| user.rights.check_database(database).is_ok())
+    /// Whether an invalidation may name this key, which may have changed in any database. Without
+    /// selectors, a user with a limit on databases has no BCAST, and so has read the key itself.
+    pub(crate) fn may_track(&self, key: &[u8]) -> bool {
+        let is_root_alone = self.selectors().nth(1).is_none();
+        self.selectors().any(|own| {
+            (is_root_alone || own.allow_all_databases()) && own.allow_key(key, KeyAccess::Read)
+        })
     }
 
     pub(crate) fn may_read_all(&self) -> bool {
-        self.gate.user().is_some_and(|user| {
-            user.rights.allow_all_keys(KeyAccess::Read) && user.rights.allow_all_databases()
-        })
+        self.selectors()
+            .any(|own| own.allow_all_keys(KeyAccess::Read) && own.allow_all_databases())
+    }
+
+    fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        let user = self.gate.user().into_iter();
+        user.flat_map(|user| user.rights.selectors())
     }
 }
 

@@ -310,11 +310,18 @@ fn is_cacheable(command: &Command) -> bool {
     command.has(Flag::ReadOnly) || command.group == Group::Scripting
 }
 
-/// The keys of an invalidation that the user may read; `None` if there are none.
+/// The keys of an invalidation that the user may read; `None` if there are none. It becomes that of
+/// all keys if the user may read one that it must not name.
 fn only_readable(keys: Reply, login: &Login) -> Option<Reply> {
     let Reply::Array(mut keys) = keys else {
         return Some(keys);
     };
-    keys.retain(|key| matches!(key, Reply::Bulk(key) if login.may_read(key)));
+    keys.retain(|key| matches!(key, Reply::Bulk(key) if login.may_read(None, key)));
+    if !keys
+        .iter()
+        .all(|key| matches!(key, Reply::Bulk(key) if login.may_track(key)))
+    {
+        return Some(Reply::Null);
+    }
     (!keys.is_empty()).then_some(Reply::Array(keys))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User};
-use kelp_redis::acl::{Action, CATEGORIES, Denial, MissingRight, Rights, in_category};
+use kelp_redis::acl::{Action, CATEGORIES, Denial, MissingRight, Rights, Selector, in_category};
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
@@ -170,6 +170,8 @@ fn logged_refusals(context: &RedisContext, actor: Actor, option: Option<&Bytes>)
     let visible = VisibleKeys::of(&rights);
     let entries = entries.into_iter().map(|mut entry| {
         let is_shown = match entry.reason {
+            // The log has replaced bytes that are no UTF-8, so a rule could match by mistake.
+            "key" if entry.object.contains(char::REPLACEMENT_CHARACTER) => visible.has_all(),
             "key" => entry.object == "*" || visible.has(entry.object.as_bytes()),
             "channel" => rights.allow_channel(entry.object.as_bytes()),
             _ => true,
@@ -197,11 +199,18 @@ fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply>
     table::find(&command[0])
         .filter(|spec| !spec.has(Flag::Internal))
         .ok_or_else(|| not_found("Command", &command[0]))?;
-    // The command has no connection, so it runs in the first database that the user has.
-    let mut databases = 0..DATABASE_COUNT;
-    let database = databases.find(|database| user.rights.check_database(*database).is_ok());
-    let (database, spec) = (database.unwrap_or(0), table::resolve(command)?);
-    let checked = user.rights.check_in(database, spec, command);
+    let spec = table::resolve(command)?;
+    // The command has no connection, so it runs in the first database of any selector.
+    let check_in_first = |selector: &Selector| {
+        let database = (0..DATABASE_COUNT).find(|own| selector.allow_database(*own));
+        user.rights.check_in(database.unwrap_or(0), spec, command)
+    };
+    let mut added = user.rights.added_selectors().iter();
+    let checked = if added.any(|own| check_in_first(own).is_ok()) {
+        Ok(())
+    } else {
+        check_in_first(user.rights.root())
+    };
     let checked = checked.and_then(|()| Ok(check_execution(&user.rights, spec, command)?));
     let refused = |missing: MissingRight| Reply::bulk(missing.detailed_text(user.name()));
     Ok(checked.map_or_else(refused, |()| Reply::ok()))
@@ -232,41 +241,44 @@ fn rules(user: &User) -> String {
     for name in &user.certificates {
         write!(line, " cert={name}").expect("a string takes all writes");
     }
-    for rule in user.rights.key_rules() {
-        write!(line, " {rule}").expect("a string takes all writes");
-    }
-    if user.rights.channel_rules().is_none() {
-        line.push_str(" &*");
-    }
-    for rule in user.rights.scope_rules() {
-        write!(line, " {rule}").expect("a string takes all writes");
-    }
-    format!("{line} {}", user.rights.describe_commands())
+    format!("{line} {}", user.rights)
 }
 
 /// The reply of ACL GETUSER.
 fn describe(user: &User) -> Reply {
     let numbers = user.passwords.iter();
     let numbers = numbers.map(|password| password.number.to_string().into());
-    let keys = user.rights.key_rules().iter().map(ToString::to_string);
     let certificates = user.certificates.iter().map(|name| bytes(name));
-    let channels = user.rights.channel_rules();
-    let channels = channels.map_or_else(|| "&*".to_owned(), |rules| rules.join(" "));
-    let databases = user.rights.database_rule();
-    let fields = [
-        (
-            "flags",
-            Reply::Set(flags(user).into_iter().map(Reply::bulk).collect()),
-        ),
+    let selectors = user.rights.added_selectors().iter();
+    let selectors =
+        selectors.map(|own| Reply::fields(rule_fields(own).into_iter().chain(database_field(own))));
+    let flags = flags(user).into_iter().map(Reply::bulk);
+    let login = [
+        ("flags", Reply::Set(flags.collect())),
         ("passwords", Reply::bulks(numbers)),
-        ("commands", Reply::bulk(user.rights.describe_commands())),
-        ("keys", Reply::bulk(keys.collect::<Vec<_>>().join(" "))),
-        ("channels", Reply::bulk(channels)),
-        ("selectors", Reply::Array(Vec::new())),
+    ];
+    let lists = [
+        ("selectors", Reply::Array(selectors.collect())),
         ("certificates", Reply::bulks(certificates)),
     ];
-    let databases = databases.map(|rule| ("databases", Reply::bulk(rule)));
-    Reply::fields(fields.into_iter().chain(databases))
+    let root = user.rights.root();
+    let fields = login.into_iter().chain(rule_fields(root)).chain(lists);
+    Reply::fields(fields.chain(database_field(root)))
+}
+
+fn rule_fields(selector: &Selector) -> [(&'static str, Reply); 3] {
+    let keys = selector.key_rules().iter().map(ToString::to_string);
+    let channels = selector.channel_rules();
+    let channels = channels.map_or_else(|| "&*".to_owned(), |rules| rules.join(" "));
+    [
+        ("commands", Reply::bulk(selector.describe_commands())),
+        ("keys", Reply::bulk(keys.collect::<Vec<_>>().join(" "))),
+        ("channels", Reply::bulk(channels)),
+    ]
+}
+
+fn database_field(selector: &Selector) -> Option<(&'static str, Reply)> {
+    Some(("databases", Reply::bulk(selector.database_rule()?)))
 }
 
 fn flags(user: &User) -> Vec<&'static str> {
@@ -277,14 +289,15 @@ fn flags(user: &User) -> Vec<&'static str> {
 
 fn describe_refusal(entry: RefusalEntry, now_millis: u64) -> Reply {
     let age = std::time::Duration::from_millis(now_millis.saturating_sub(entry.last_millis));
-    let client = format!(
-        "id=0 addr={} port={} user={} {CLIENT_NUMBERS}",
-        entry.address, entry.port, entry.user
-    );
+    let (context, source) = match entry.client {
+        Some((port, address)) => ("toplevel", format!("addr={address} port={port}")),
+        None => ("lua", "addr=?:0".to_owned()),
+    };
+    let client = format!("id=0 {source} user={} {CLIENT_NUMBERS}", entry.user);
     Reply::fields([
         ("count", Reply::count(entry.count)),
         ("reason", Reply::bulk(entry.reason)),
-        ("context", Reply::bulk("toplevel")),
+        ("context", Reply::bulk(context)),
         ("object", Reply::bulk(entry.object)),
         ("username", Reply::bulk(entry.user)),
         ("age-seconds", Reply::Double(age.as_secs_f64())),

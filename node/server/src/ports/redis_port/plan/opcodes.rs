@@ -30,11 +30,15 @@ const BATCH_KEYS_MAX: usize = u16::MAX as usize;
 pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<'_>) -> Place {
     const REQUEST: Place = Place::Log(Form::Request);
     let settings = &facts.node.settings;
-    let allows = |action| facts.rights.is_some_and(|rights| rights.allow(action));
+    let allows = |action| {
+        facts
+            .rights
+            .is_some_and(|rights| rights.allow_on_each_key(action))
+    };
     let may_log = |operation: &OperationRef<'_>| {
         facts
             .rights
-            .is_some_and(|rights| check_operation(rights, operation).is_ok())
+            .is_some_and(|rights| check_operation(rights, facts.database, operation).is_ok())
     };
     match opcode {
         Opcode::Get => Place::View(Reading::Get),
@@ -47,7 +51,7 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
         {
             REQUEST
         }
-        Opcode::Unlink if !allows(Action::Delete) => REQUEST,
+        Opcode::Delete | Opcode::Unlink if !allows(Action::Delete) => REQUEST,
         Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 1 + BATCH_KEYS_MAX => REQUEST,
         Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 2 => Place::Log(Form::Deletes),
         Opcode::Delete | Opcode::Unlink => Place::Log(Form::Operation(opcode)),

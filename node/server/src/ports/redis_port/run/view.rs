@@ -153,8 +153,7 @@ impl View {
             .login
             .check_again(|rights| match (&read, mark.command) {
                 (Read::Get(database, key), _) => {
-                    rights.check_key(Action::Get, key, KeyAccess::Read)?;
-                    rights.check_database(*database)
+                    rights.check_key(Action::Get, *database, key, KeyAccess::Read)
                 }
                 (Read::Request(_), _) | (_, None) => Ok(()),
                 (

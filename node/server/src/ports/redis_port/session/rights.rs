@@ -13,7 +13,7 @@ use kelp_wire::Status;
 
 use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::answer::FULL;
+use crate::ports::redis_port::answer::{FULL, denial_failure};
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::runs_on_node;
@@ -58,7 +58,7 @@ pub(super) fn allow(
 /// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
 /// presented again.
 #[inline(never)]
-fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Result<()>> {
+fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> Option<Result<()>> {
     match command.route {
         Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
             return check_auth(parts, &arguments[1..]);
@@ -71,8 +71,8 @@ fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Re
     }
     let (transaction, database) = (&parts.connection.transaction, parts.connection.database);
     let is_sentinel = parts.connection.is_sentinel();
+    let selected = transaction.selected().unwrap_or(database);
     let verdict = parts.connection.login.gate.decide(|rights| {
-        let selected = transaction.selected().unwrap_or(database);
         check_rights(rights, selected, command, arguments, is_sentinel)?;
         let mut checked = if transaction.is_open() {
             RightsCheck::Repeated
@@ -103,6 +103,13 @@ fn check(parts: &mut Parts, command: &Command, arguments: &[Bytes]) -> Option<Re
     {
         parts.connection.client.wake();
         return None;
+    }
+    if let Verdict::Refused(AccessRefusal::Denied(missing)) = &verdict
+        && let Some(user) = parts.connection.login.gate.user()
+        && let rules = user.rights.rules_for(selected, command, arguments)
+        && !rules.is_empty()
+    {
+        return Some(Err(denial_failure(missing, user.name(), &rules)));
     }
     parts.connection.login.outcome_of(verdict)
 }

@@ -122,11 +122,15 @@ pub struct UserInfo {
     /// Its rule about databases; absent if it has all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub databases: Option<String>,
+    /// Its selectors, each in parentheses; absent if it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub selectors: Vec<String>,
 }
 
 impl UserInfo {
     pub(crate) fn of(user: &User) -> Self {
-        let keys = user.rights.key_rules().iter();
+        let (root, added) = (user.rights.root(), user.rights.added_selectors());
+        let keys = root.key_rules().iter();
         Self {
             name: user.name().to_owned(),
             on: user.is_on,
@@ -134,9 +138,10 @@ impl UserInfo {
             passwords: user.passwords.iter().map(|own| own.number).collect(),
             certificates: user.certificates.clone(),
             keys: keys.map(ToString::to_string).collect(),
-            commands: user.rights.describe_commands(),
-            channels: user.rights.channel_rules(),
-            databases: user.rights.database_rule(),
+            commands: root.describe_commands(),
+            channels: root.channel_rules(),
+            databases: root.database_rule(),
+            selectors: added.iter().map(|own| format!("({own})")).collect(),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_raft::{DatabaseCounts, Estimate};
 use kelp_redis::DATABASE_COUNT;
-use kelp_redis::acl::{KeyAccess, Rights};
+use kelp_redis::acl::Rights;
 use kelp_seams::Monotonic;
 
 use crate::base::lock::lock;
@@ -124,9 +124,7 @@ pub(super) async fn wait_for_estimate(context: &RedisContext) {
 /// The databases in which the user may read all keys.
 pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights) -> Vec<String> {
     let is_readable = |counts: &&DatabaseCounts| {
-        counts.database < DATABASE_COUNT
-            && rights.allow_all_keys(KeyAccess::Read)
-            && rights.check_database(counts.database).is_ok()
+        counts.database < DATABASE_COUNT && rights.read_all_keys_in(counts.database)
     };
     let line = |counts: &DatabaseCounts| {
         format!(

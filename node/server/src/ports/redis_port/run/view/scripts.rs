@@ -76,6 +76,7 @@ impl View {
             }
             Some(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
                 parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
+                parts.context.port.access.log_script_refusals(&outcome);
                 parts.answer(mark, Ok(outcome.reply));
             }
             _ => try_on_view(parts, mark, call),
