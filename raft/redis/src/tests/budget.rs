@@ -4,7 +4,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::testing::{Server, numbered};
-use crate::{Reply, WORK_MAX};
+use crate::{EXACT_FEATURES, Reply, WORK_MAX};
 
 /// Enough for about 900 writes, or for reading 10,000 small rows.
 const SMALL_WORK_MAX: u64 = 1 << 20;
@@ -177,6 +177,7 @@ fn large_removals_have_their_golden_work_and_rows() {
         (new().fill("sadd k", "#", 1_024), "spop k 1024"),
     ]
     .map(|(mut server, line)| {
+        server.features = server.features.min(EXACT_FEATURES);
         let work = server.outcome(line).work;
         let parts = server.store.rows.iter().flat_map(<[_; 2]>::from);
         (

@@ -106,7 +106,9 @@ pub(crate) type Item = (Bytes, f64);
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
     let set = SortedSet::new(collection.clone().into())?;
     set.require_reads(context, u64::MAX)?;
-    set.read(context, position::ALL, Forward, u64::MAX)
+    let mut items = set.read(context, position::ALL, Forward, u64::MAX)?;
+    long_names::Ties::correct_all(context, &set, &mut items)?;
+    Ok(items)
 }
 
 /// Replaces a key by a sorted set of distinct members, and replies with their number.

@@ -7,12 +7,13 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::changes::Change;
-use super::long_names::refuse_ties;
+use super::long_names::{Ties, refuse_ties};
 use super::order::{Batch, Items, Order, visit_ranks};
 use super::position::{self, SCORE_BYTES, score_of};
 use super::{Item, LONG_RUN_COUNT, charge_sort};
 use crate::collection::Collection;
 use crate::collection::inline::{Element, Inline};
+use crate::collection::members::NAME_BYTES_MAX;
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
 use crate::sink::Shape;
@@ -109,8 +110,18 @@ impl SortedSet {
         self.require_reads(context, ranks.end - ranks.start)?;
         let mut sink = context.sink(Shape::Array, ranks.end - ranks.start);
         sink.reserve(reserved_count(&ranks));
+        let mut ties = Ties::default();
         visit_ranks(context, tree, ranks, direction, |entry| {
-            self.collection.add_name(context, entry, &mut sink)
+            if entry.key.len() <= SCORE_BYTES + NAME_BYTES_MAX {
+                return self.collection.add_name(context, entry, &mut sink);
+            }
+            let mut item = (
+                self.collection.name_of(context, entry)?,
+                score_of(entry.key)?,
+            );
+            ties.correct(context, self, &mut item)?;
+            sink.push(item.0, Reply::Bulk);
+            Ok(())
         })?;
         Ok(Some(Reply::Array(sink.finish()?)))
     }
@@ -185,8 +196,27 @@ impl SortedSet {
         self.save(context, event)
     }
 
-    /// Removes the result of one `read`.
-    pub(super) fn remove_run(
+    /// Removes the result of one `read`, and leaves in `items` the members that had those ranks.
+    pub(super) fn remove_read(
+        self,
+        context: &mut Context<'_>,
+        items: &mut [Item],
+        event: &'static str,
+    ) -> Result<()> {
+        if !Ties::correct_all(context, &self, items)? {
+            return self.remove_run(context, items, event);
+        }
+        let removal = |old| Change { old, new: None };
+        let removals = items
+            .iter()
+            .map(|(name, score)| (name, removal(Some(*score))));
+        let mut changes: Vec<_> = removals.collect();
+        changes.sort_unstable_by_key(|(name, _)| *name);
+        self.change(context, &changes, event)
+    }
+
+    /// Removes members between whose positions there is no other.
+    fn remove_run(
         mut self,
         context: &mut Context<'_>,
         items: &[Item],

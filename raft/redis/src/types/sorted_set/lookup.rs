@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::SortedSet;
+use super::long_names::Ties;
 use super::position::{self, score_of};
 use crate::arguments::{is, shown};
 use crate::collection::{cursor, sample};
@@ -59,6 +60,7 @@ pub(super) fn rank(
         });
     };
     let below = set.rank(context, &position::on_stack(&arguments[2], score))?;
+    let below = Ties::rank(context, &set, (&arguments[2], score), below)?;
     let rank = Reply::count(match direction {
         Direction::Forward => below,
         Direction::Reverse => set

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::bounds::{Bounds, By, skip};
 use super::index::WALK_COUNT_MAX;
+use super::long_names::Ties;
 use super::part::{PART_COST_MAX, Part, cost_of};
 use super::{Item, SortedSet, items_reply, store};
 use crate::Direction::{self, Forward, Reverse};
@@ -42,14 +43,15 @@ pub(crate) fn range_part(
     let (span, count) = query.bounds.locate(context, &set, query.direction)?;
     let skipped = query.offset.saturating_add(from);
     let span = skip(context, &set, span, query.direction, skipped)?;
-    let (mut items, mut cost) = (Vec::new(), 0);
+    let (mut items, mut cost, mut ties) = (Vec::new(), 0, Ties::default());
     for (at, item) in (from..count.min(query.limit)).zip(set.items(context, span, query.direction))
     {
-        let item = item?;
+        let mut item = item?;
         if cost >= PART_COST_MAX {
             let next = Some(at);
             return Ok(Part { items, next });
         }
+        ties.correct(context, &set, &mut item)?;
         cost += cost_of(&item.0, arguments[1].len().max(arguments[2].len()));
         items.push(item);
     }
@@ -139,6 +141,12 @@ impl Query {
     }
 
     fn run(self, context: &Context<'_>, set: &SortedSet) -> Result<Vec<Item>> {
+        let mut items = self.read_stored(context, set)?;
+        Ties::correct_all(context, set, &mut items)?;
+        Ok(items)
+    }
+
+    fn read_stored(self, context: &Context<'_>, set: &SortedSet) -> Result<Vec<Item>> {
         if let Bounds::Ranks(start, stop) = self.bounds
             && let ranks = index_range(start, stop, set.count())
             && let Some(items) = set.read_ranks_if_paged(context, ranks, self.direction)?

@@ -5,6 +5,7 @@ use kelp_wire::RespVersion;
 
 use super::bounds::{Bounds, By};
 use super::changes::{Change, Changes};
+use super::long_names::refuse_cut;
 use super::position::ALL;
 use super::{Item, LONG_RUN_COUNT, SortedSet, items_reply, pair};
 use crate::Direction::{self, Forward, Reverse};
@@ -60,6 +61,10 @@ pub(super) fn remove_range(
         let start = set.rank(context, &span.start)?;
         let end = set.rank(context, &span.end)?;
         let removed = end.saturating_sub(start).min(limit);
+        if by == By::Rank {
+            refuse_cut(context, &set, start)?;
+            refuse_cut(context, &set, start + removed)?;
+        }
         if set.should_detach(removed) {
             set.detach(context, start..start + removed, event)?;
             return Ok(Reply::count(removed));
@@ -71,7 +76,7 @@ pub(super) fn remove_range(
         set.require_removals(context, removed)?;
         items = set.read(context, span, Forward, limit)?;
     }
-    set.remove_run(context, &items, event)?;
+    set.remove_read(context, &mut items, event)?;
     Ok(Reply::count(items.len()))
 }
 
@@ -140,8 +145,8 @@ fn run(context: &mut Context<'_>, pop: &Pop<'_, Direction>) -> Result<Option<Pop
             if pop.count < set.count() {
                 set.require_removals(context, pop.count)?;
             }
-            let items = set.read(context, ALL, pop.end, pop.count)?;
-            set.remove_run(context, &items, event)?;
+            let mut items = set.read(context, ALL, pop.end, pop.count)?;
+            set.remove_read(context, &mut items, event)?;
             return Ok(Some((key.clone(), items)));
         }
     }

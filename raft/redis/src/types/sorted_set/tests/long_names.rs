@@ -2,7 +2,7 @@
 
 use crate::collection::members::NAME_BYTES_MAX;
 use crate::testing::Server;
-use crate::{EXACT_FEATURES, RELEASE_0_3_FEATURES};
+use crate::{EXACT_FEATURES, MIGRATION_FEATURES, RELEASE_0_3_FEATURES};
 
 const TIE: &str = "-ERR members with equal scores must differ within their first 4096 bytes";
 
@@ -87,4 +87,66 @@ fn long_bounds_compare_all_their_bytes() {
             server.check_start(&format!("zrangebylex k {range}"), &format!("*{count}"));
         }
     }
+}
+
+/// The members `@a` to `@h` with the score 1, between `first` and `last`, and `more` after these.
+fn server_with_long_tie(features: u32, more: usize) -> Server {
+    let mut server = Server {
+        features,
+        ..Server::new()
+    };
+    let add = "zadd k 0 first 1 @a 1 @b 1 @c 1 @d 1 @e 1 @f 1 @g 1 @h 2 last";
+    server.check(&long(add), ":10");
+    let members: Vec<_> = (0..more).map(|at| format!("3 m{at}")).collect();
+    if more > 0 {
+        server.check(
+            &format!("zadd k {}", members.join(" ")),
+            &format!(":{more}"),
+        );
+    }
+    server.features = MIGRATION_FEATURES;
+    server
+}
+
+#[test]
+fn a_stored_tie_answers_like_the_same_members_with_short_names() {
+    let lines = [
+        "zrange k 0 -1",
+        "zrange k 2 4",
+        "zrevrange k 2 4 withscores",
+        "zrange k 1 1 byscore limit 3 2",
+        "zrange k 2 0 byscore rev limit 2 3",
+        "zrank k @b",
+        "zrank k @g",
+        "zrevrank k @c",
+        "sort k by nosort",
+        "zunion 1 k",
+        "zdiff 1 k",
+        "zrangestore one k 3 3",
+        "zrange one 0 -1",
+        "zpopmin k 3",
+        "zpopmax k 2",
+        "zremrangebyrank k 1 2",
+        "zrange k 0 -1",
+    ];
+    for features in [RELEASE_0_3_FEATURES, EXACT_FEATURES - 1] {
+        let (mut server, mut short) = (server_with_long_tie(features, 0), Server::new());
+        let add = "zadd k 0 first 1 @a 1 @b 1 @c 1 @d 1 @e 1 @f 1 @g 1 @h 2 last";
+        short.check(add, ":10");
+        for line in lines {
+            let reply = server.outcome(&long(line)).reply.encode(server.version);
+            let reply = String::from_utf8_lossy(&reply).replace(&long("$4097\r\n@"), "$2\r\n@");
+            let expected = short.outcome(line).reply.encode(short.version);
+            assert_eq!(reply, String::from_utf8_lossy(&expected), "{line}");
+        }
+        server.assert_no_orphans();
+    }
+}
+
+#[test]
+fn a_long_removal_by_rank_does_not_cut_a_stored_tie() {
+    let mut server = server_with_long_tie(EXACT_FEATURES - 1, 5_000);
+    let refusal = format!("{TIE}; remove fewer members at a time");
+    server.check("zremrangebyrank k 4 -1", &refusal);
+    server.check("zremrangebyrank k 1 -1", ":5009");
 }
