@@ -15,10 +15,10 @@ use kelp_redis::{Ending, KeyName, Span};
 
 use super::Execution;
 use super::live_keys::LiveKeys;
-use crate::features::EXACT_FEATURES;
+use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 use crate::model::{Deadline, DecodeError, Revision, StampMillis};
 use crate::state::{EntryStore, StateError};
-use rows::{Fate, HEAD_KEY, Head, Mark, Position, generation_span};
+use rows::{Fate, HEAD_KEY, Head, History, Mark, Position, generation_span};
 
 /// Far longer than a reply can wait for its client, or a relay for an election.
 const GENERATION_MILLIS: u64 = 600_000;
@@ -69,7 +69,7 @@ impl Execution<'_> {
             let key = Mark::key(head.generation, &name);
             if self.read(&key)?.is_none() {
                 let older = self.read_mark(head.generation - 1, &name)?;
-                self.put_mark(head, &name, older.unwrap_or_default());
+                self.put_mark(head, &name, older.unwrap_or(self.new_mark(None)));
             }
             self.redis.journal.marked = Some(name);
         }
@@ -93,6 +93,26 @@ impl Execution<'_> {
         Ok(())
     }
 
+    /// Whether [`Self::destination_of`] would see each ending of the key after the revision `popped`.
+    pub(super) fn knows_endings(
+        &mut self,
+        name: &KeyName,
+        popped: Revision,
+    ) -> Result<bool, StateError> {
+        if let Some(head) = self.stored_head()? {
+            let Some(history) = head.history.filter(|history| popped < history.older_from) else {
+                return Ok(true);
+            };
+            let mark = self.find_mark(head, name)?;
+            if history.cleared_at < popped && mark.is_some_and(|mark| mark.since <= popped) {
+                return Ok(true);
+            }
+        }
+        let key = self.record_key(name.database, &name.key);
+        let stored = self.read_stored(&key)?;
+        Ok(stored.is_some_and(|(_, record)| record.revision == popped))
+    }
+
     /// Follows the key from the revision `popped` until now. `None` if it was deleted or has expired.
     pub(super) fn destination_of(
         &mut self,
@@ -105,7 +125,7 @@ impl Execution<'_> {
         };
         loop {
             let next = self.next_fate(head, &name, from)?;
-            if let Some(Mark(Some((emptied, at)))) = self.find_mark(head, &name)?
+            if let Some((emptied, at)) = self.find_mark(head, &name)?.and_then(|mark| mark.emptied)
                 && from.revision <= emptied
                 && next.as_ref().is_none_or(|(end, _)| emptied <= end.revision)
             {
@@ -128,7 +148,7 @@ impl Execution<'_> {
     /// Call it when a key has its deadline again, which other commands may then change.
     pub(super) fn forget_deadline(&mut self, name: &KeyName) -> Result<(), StateError> {
         if let Some(head) = self.stored_head()? {
-            self.put_mark(head, name, Mark::default());
+            self.put_mark(head, name, self.new_mark(None));
         }
         Ok(())
     }
@@ -140,13 +160,19 @@ impl Execution<'_> {
         };
         self.redis.journal.count += 1;
         let generation = head.generation;
+        if matches!(ending, Ending::Cleared { .. } | Ending::Swapped(..))
+            && let Some(history) = &mut head.history
+        {
+            history.cleared_at = self.revision;
+            self.put_head(*head);
+        }
         match ending {
             Ending::Deleted(name) => {
                 self.end_key(*head, &name, position, &Fate::Deleted)?;
             }
             Ending::Moved(name, to) => {
                 if self.end_key(*head, &name, position, &Fate::Moved(to.clone()))? {
-                    self.put_mark(*head, &to, Mark::default());
+                    self.put_mark(*head, &to, self.new_mark(None));
                 }
             }
             Ending::Emptied(name, deadline) => {
@@ -155,7 +181,7 @@ impl Execution<'_> {
                     kelp_redis::Deadline::Date(date) => Deadline::Date(date),
                 };
                 if self.begin_update(*head, &name)? {
-                    self.put_mark(*head, &name, Mark(Some((self.revision, deadline))));
+                    self.put_mark(*head, &name, self.new_mark(Some(deadline)));
                 }
             }
             Ending::Cleared {
@@ -201,7 +227,7 @@ impl Execution<'_> {
     /// deletion, because the mark is about to change.
     fn begin_update(&mut self, head: Head, name: &KeyName) -> Result<bool, StateError> {
         let mark = self.find_mark(head, name)?;
-        if let Some(Mark(Some((revision, deadline)))) = mark
+        if let Some((revision, deadline)) = mark.and_then(|mark| mark.emptied)
             && self.now().has_reached(deadline)
         {
             self.put_fate(head, name, Position::last_of(revision), &Fate::Deleted);
@@ -261,6 +287,32 @@ impl Execution<'_> {
         self.batch.put(key, fate.encode());
     }
 
+    /// The mark of a key that was popped now, or has become empty now while it had a `deadline`.
+    fn new_mark(&self, deadline: Option<Deadline>) -> Mark {
+        Mark {
+            emptied: deadline.map(|deadline| (self.revision, deadline)),
+            since: if self.features < MIGRATION_FEATURES {
+                Revision::ABSENT
+            } else {
+                self.revision
+            },
+        }
+    }
+
+    /// The history of a generation that begins now, after that of `old` or as the first.
+    fn next_history(&self, old: Option<Head>) -> Option<History> {
+        let (older_from, cleared_at) = match old.map(|old| old.history) {
+            None => (self.revision, Revision::ABSENT),
+            Some(None) => (Revision::ABSENT, self.revision),
+            Some(Some(old)) => (old.newer_from, old.cleared_at),
+        };
+        (self.features >= MIGRATION_FEATURES).then_some(History {
+            older_from,
+            newer_from: self.revision,
+            cleared_at,
+        })
+    }
+
     fn put_mark(&mut self, head: Head, name: &KeyName, mark: Mark) {
         let key = Mark::key(head.generation, name);
         self.batch.put(key.to_vec(), mark.encode());
@@ -285,7 +337,7 @@ impl Execution<'_> {
         }
         let head = Head {
             has_pops: true,
-            ..head.unwrap_or_else(|| Head::first(self.now().clock))
+            ..head.unwrap_or_else(|| Head::first(self.now().clock, self.next_history(None)))
         };
         self.put_head(head);
         Ok(head)
@@ -308,6 +360,7 @@ impl Execution<'_> {
                 generation: newer + 1,
                 since: now,
                 has_pops: false,
+                history: self.next_history(Some(old)),
                 ..old
             });
         } else {

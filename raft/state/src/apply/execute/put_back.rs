@@ -10,12 +10,16 @@ use kelp_redis::{KeyName, Request};
 
 use super::Execution;
 use super::pop_journal::Destination;
+use crate::features::MIGRATION_FEATURES;
 use crate::model::{CommandReply, Deadline, NodeId, ReplyStatus, Revision};
 use crate::shard::moved;
 use crate::state::StateError;
 
 /// The place of the key in `kelp.put-back PUSH KEY...`.
 const KEY_AT: usize = 2;
+
+/// The reply if the key may have been deleted unnoticed. The node logs it.
+const TOO_OLD: &[u8] = b"-ERR the pop is too old to tell whether its key was deleted since\r\n";
 
 /// Removes `after REVISION` from a put-back, and returns that revision.
 #[inline]
@@ -66,8 +70,14 @@ impl Execution<'_> {
             return Ok(moved(target));
         }
         self.store_overlay();
-        let work_before = self.work;
-        let destination = self.destination_of(KeyName { database, key }, popped)?;
+        let (name, work_before) = (KeyName { database, key }, self.work);
+        if self.features >= MIGRATION_FEATURES && !self.knows_endings(&name, popped)? {
+            return Ok(CommandReply {
+                value: Bytes::from_static(TOO_OLD),
+                ..CommandReply::done(self.revision)
+            });
+        }
+        let destination = self.destination_of(name, popped)?;
         // The search counts only for later requests, or a long one would defer this one for ever.
         let search_work = std::mem::replace(&mut self.work, work_before) - work_before;
         let pushed = match destination {

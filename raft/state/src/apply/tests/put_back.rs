@@ -3,7 +3,7 @@
 use kelp_redis::Request;
 
 use super::*;
-use crate::features::EXACT_FEATURES;
+use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 use crate::state::POP_JOURNAL;
 
 const GENERATION_MILLIS: u64 = 600_000;
@@ -16,8 +16,12 @@ struct Scenario {
 
 impl Scenario {
     fn new() -> Self {
+        Self::at(MIGRATION_FEATURES)
+    }
+
+    fn at(features: u32) -> Self {
         let mut replica = Replica::new();
-        replica.run_at(NOW, &[raise(EXACT_FEATURES)]);
+        replica.run_at(NOW, &[raise(features)]);
         Self { replica, now: NOW }
     }
 
@@ -267,11 +271,65 @@ fn a_pop_reports_its_revision_if_it_is_asked_and_takes_something() {
 }
 
 #[test]
+fn an_old_pop_is_undone_only_if_its_key_was_surely_not_deleted() {
+    let (busy, idle) = ("rpush q x; rpop q", "rpush other x; lpop other");
+    for (first, each_generation, returns) in [
+        ("ping", busy, true),
+        ("lpop q", busy, true),
+        ("ping", idle, true),
+        ("ping", "del other", true),
+        ("del q", busy, false),
+        ("flushall", busy, false),
+        ("del q", idle, false),
+        ("del q; rpush q new", idle, false),
+        ("del q", "del other", false),
+    ] {
+        let mut scenario = Scenario::new();
+        let pop = scenario.run("rpush q a b; lpop q");
+        scenario.run(first);
+        for _ in 0..4 {
+            scenario.now += GENERATION_MILLIS;
+            scenario.run(each_generation);
+        }
+        let reply = scenario.run(&format!(
+            "kelp.put-back after {} lpush q a",
+            pop.revision.get()
+        ));
+        let found = (
+            reply.value.starts_with(b":"),
+            scenario.show("lindex q 0") == "a",
+        );
+        assert_eq!(found, (returns, returns), "{first}, {each_generation}");
+    }
+}
+
+#[test]
+fn a_journal_of_the_version_before_still_decides() {
+    let mut scenario = Scenario::at(EXACT_FEATURES);
+    let pops =
+        ["rpush kept a; lpop kept", "rpush gone a; lpop gone"].map(|lines| scenario.run(lines));
+    scenario.apply(&[raise(MIGRATION_FEATURES)]);
+    scenario.now += GENERATION_MILLIS;
+    scenario.run("del gone");
+    scenario.put_back(&pops[0], "lpush kept a");
+    scenario.put_back(&pops[1], "lpush gone a");
+    assert_eq!(
+        ["exists kept", "exists gone"].map(|line| scenario.show(line)),
+        [":1", ":0"]
+    );
+}
+
+#[test]
 fn the_journal_keeps_its_format() {
-    let mut scenario = Scenario::new();
-    scenario.run("rpush q a b; rpush t a; pexpire t 900; lpop q; lpop t; rename q r; del r");
-    scenario.apply(&[delete_range(1, "a", "b"), redis("swapdb 1 2")]);
-    let rows = scenario.journal_rows().into_iter();
-    let joined = crate::testing::golden::join(rows.flat_map(<[Bytes; 2]>::from));
-    crate::testing::golden::check("pop_journal.bin", &joined);
+    for (features, file) in [
+        (EXACT_FEATURES, "pop_journal.bin"),
+        (MIGRATION_FEATURES, "pop_journal_23.bin"),
+    ] {
+        let mut scenario = Scenario::at(features);
+        scenario.run("rpush q a b; rpush t a; pexpire t 900; lpop q; lpop t; rename q r; del r");
+        scenario.apply(&[delete_range(1, "a", "b"), redis("swapdb 1 2")]);
+        let rows = scenario.journal_rows().into_iter();
+        let joined = crate::testing::golden::join(rows.flat_map(<[Bytes; 2]>::from));
+        crate::testing::golden::check(file, &joined);
+    }
 }

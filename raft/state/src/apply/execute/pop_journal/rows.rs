@@ -10,6 +10,8 @@ use crate::state::POP_JOURNAL;
 pub(super) const HEAD_KEY: &[u8] = &POP_JOURNAL;
 
 const HEAD_VERSION: u8 = 1;
+/// It has a [`History`].
+const HISTORY_VERSION: u8 = 2;
 
 /// The tables of a generation.
 const MARKS: u8 = 0;
@@ -36,12 +38,28 @@ pub(super) struct Head {
     pub(super) has_pops: bool,
     /// Up to this generation every key counts as marked.
     pub(super) marks_all_through: u32,
+    /// `None` if this generation began below feature version 23.
+    pub(super) history: Option<History>,
 }
 
-/// Says that a key was popped. It has the revision at which the key last became empty while it had a
-/// deadline, and that deadline.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Mark(pub(super) Option<(Revision, Deadline)>);
+/// How far back the journal reaches.
+#[derive(Clone, Copy)]
+pub(super) struct History {
+    /// The revisions at which the two generations began.
+    pub(super) older_from: Revision,
+    pub(super) newer_from: Revision,
+    /// No ending of a database is later. Those leave the marks in place.
+    pub(super) cleared_at: Revision,
+}
+
+/// Says that a key was popped.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    /// The revision at which the key last became empty while it had a deadline, and that deadline.
+    pub(super) emptied: Option<(Revision, Deadline)>,
+    /// The key has had this mark since that revision. It is absent below feature version 23.
+    pub(super) since: Revision,
+}
 
 /// Orders the endings, of which one command may have several.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,12 +75,13 @@ pub(super) enum Fate {
 }
 
 impl Head {
-    pub(super) fn first(since: StampMillis) -> Self {
+    pub(super) fn first(since: StampMillis, history: Option<History>) -> Self {
         Self {
             generation: 1,
             since,
             has_pops: false,
             marks_all_through: 0,
+            history,
         }
     }
 
@@ -72,18 +91,25 @@ impl Head {
     }
 
     pub(super) fn encode(self) -> Vec<u8> {
-        let mut out = vec![HEAD_VERSION];
+        let mut out = vec![self.history.map_or(HEAD_VERSION, |_| HISTORY_VERSION)];
         out.put_u32(self.generation);
         out.put_u64(self.since.get());
         out.put_u8(self.has_pops.into());
         out.put_u32(self.marks_all_through);
+        if let Some(history) = self.history {
+            for revision in [history.older_from, history.newer_from, history.cleared_at] {
+                out.put_u64(revision.get());
+            }
+        }
         out
     }
 
     pub(super) fn decode(value: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(value, "head of the journal of pops");
         let (version, generation) = (reader.u8()?, reader.u32()?);
-        if version != HEAD_VERSION || !(1..u32::MAX).contains(&generation) {
+        if !matches!(version, HEAD_VERSION | HISTORY_VERSION)
+            || !(1..u32::MAX).contains(&generation)
+        {
             return Err(reader.malformed());
         }
         let head = Self {
@@ -91,6 +117,15 @@ impl Head {
             since: StampMillis::new(reader.u64()?),
             has_pops: reader.u8()? != 0,
             marks_all_through: reader.u32()?,
+            history: if version == HISTORY_VERSION {
+                Some(History {
+                    older_from: Revision::new(reader.u64()?),
+                    newer_from: Revision::new(reader.u64()?),
+                    cleared_at: Revision::new(reader.u64()?),
+                })
+            } else {
+                None
+            },
         };
         reader.finish().map(|()| head)
     }
@@ -103,25 +138,32 @@ impl Mark {
 
     pub(super) fn encode(self) -> Vec<u8> {
         let mut out = Vec::new();
-        if let Some((revision, deadline)) = self.0 {
+        if let Some((revision, deadline)) = self.emptied {
             out.put_u64(revision.get());
             out.put_u8(matches!(deadline, Deadline::Date(_)).into());
             out.put_u64(deadline.millis());
+        }
+        if self.since != Revision::ABSENT {
+            out.put_u64(self.since.get());
         }
         out
     }
 
     pub(super) fn decode(value: &[u8]) -> Result<Self, DecodeError> {
-        if value.is_empty() {
-            return Ok(Self(None));
+        let (mut reader, mut emptied) = (SliceReader::new(value, "mark of a pop"), None);
+        if value.len() > size_of::<u64>() {
+            let revision = Revision::new(reader.u64()?);
+            let deadline = match (reader.u8()?, reader.u64()?) {
+                (0, clock) => Deadline::Clock(StampMillis::new(clock)),
+                (_, date) => Deadline::Date(date),
+            };
+            emptied = Some((revision, deadline));
         }
-        let mut reader = SliceReader::new(value, "mark of a pop");
-        let revision = Revision::new(reader.u64()?);
-        let deadline = match (reader.u8()?, reader.u64()?) {
-            (0, clock) => Deadline::Clock(StampMillis::new(clock)),
-            (_, date) => Deadline::Date(date),
+        let since = match reader.remaining() {
+            0 => Revision::ABSENT,
+            _ => Revision::new(reader.u64()?),
         };
-        reader.finish().map(|()| Self(Some((revision, deadline))))
+        reader.finish().map(|()| Self { emptied, since })
     }
 }
 
