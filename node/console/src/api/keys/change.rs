@@ -111,7 +111,7 @@ impl Write {
 impl Deletion {
     pub(super) const SHAPE: &str = "revision as a string, and optionally need_undo";
 
-    /// The undo is read between two checks of the revision, so it has what was deleted.
+    /// The undo is read between two checks of the revision, or with the deletion, so it has what was deleted.
     pub(super) async fn run(self, database: &Database, key: &Bytes) -> Result<Deleted, ApiError> {
         let Some(revision) = self.revision else {
             return Err(conflict(database, key, UNCONDITIONAL).await);
@@ -132,14 +132,41 @@ impl Deletion {
             let status = StatusCode::UNPROCESSABLE_ENTITY;
             return Err(ApiError::new(status, "no_undo", reason));
         }
-        let (client, condition) = (&database.client, Condition::Revision(revision));
-        match client.swap(key, condition, None, &database.options).await? {
-            Swapped::Done(_) => Ok(Deleted {
+        let deleted = if undo.is_ok() && found.collection == Some(CollectionType::Stream) {
+            delete_stream(database, key, &found).await?
+        } else {
+            let (client, condition) = (&database.client, Condition::Revision(revision));
+            let swapped = client.swap(key, condition, None, &database.options).await?;
+            matches!(swapped, Swapped::Done(_)).then_some(undo)
+        };
+        match deleted {
+            Some(undo) => Ok(Deleted {
                 no_undo: undo.as_ref().err().cloned(),
                 undo: undo.ok(),
             }),
-            Swapped::NotMet { .. } => Err(conflict(database, key, CHANGED).await),
+            None => Err(conflict(database, key, CHANGED).await),
         }
+    }
+}
+
+/// Dumps and deletes in one step, because consumer groups change without a new revision. Returns the
+/// undo or why there is none; `None` if the key has changed.
+async fn delete_stream(
+    database: &Database,
+    key: &Bytes,
+    found: &StoredKey,
+) -> Result<Option<Result<Undo, String>>, ApiError> {
+    let revision = found.record.revision.get().to_string();
+    let commands = [
+        command("DUMP", key, &[]),
+        command("DELEX", key, &["IFREV", &revision]),
+    ];
+    match database.run(commands).await? {
+        [Reply::Bulk(dump), Reply::Integer(1)] => Ok(Some(Undo::of(found, Content::Dump, &dump))),
+        [_, Reply::Integer(1)] => Ok(Some(Err(TOO_LARGE.to_owned()))),
+        [_, Reply::Integer(_)] => Ok(None),
+        [_, Reply::Error(text)] => Err(refusal(&text)),
+        _ => Err(malformed(Executed::Yes).into()),
     }
 }
 

@@ -331,6 +331,30 @@ fn a_collection_of_each_type_is_paged_deleted_and_written_back() {
 }
 
 #[test]
+fn the_undo_of_a_stream_has_each_change_of_a_group_before_the_deletion() {
+    let site = Site::without_users();
+    site.redis(["XADD s 1-1 f v", "XGROUP CREATE s g 0"]);
+    let client = site.0.client(0);
+    let run = |line: &str| {
+        let words: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();
+        let reply = block_on(client.redis(0, &[words])).expect("it is executed");
+        String::from_utf8_lossy(&reply).into_owned()
+    };
+    let join = |number: &u64| run(&format!("XGROUP CREATECONSUMER s g c{number}")).contains(":1");
+    let (deleted, count) = std::thread::scope(|scope| {
+        assert!(join(&1));
+        let worker = scope.spawn(|| (2..1_000).take_while(join).last().unwrap_or(1));
+        (site.delete("s", true), worker.join().unwrap())
+    });
+    site.done("PUT key?key=s", &deleted.json()["undo"]);
+    let groups = run("XINFO GROUPS s");
+    assert!(
+        groups.contains(&format!("consumers\r\n:{count}\r")),
+        "{count}: {groups}"
+    );
+}
+
+#[test]
 fn a_changed_collection_is_not_deleted() {
     let site = Site::without_users();
     // Large enough for its fields to be rows apart from the key's record.
