@@ -50,6 +50,22 @@ impl Heap {
         self.functions.permanent = self.functions.slots.len();
     }
 
+    /// Marks all objects that exist now.
+    pub(crate) fn seal(&mut self) {
+        self.tables.seal();
+        self.functions.seal();
+        self.cells.seal();
+    }
+
+    /// Whether a value is a table or function of the libraries.
+    pub(crate) fn is_library(&self, value: Value) -> bool {
+        match value {
+            Value::Table(id) => id.0 < self.tables.permanent,
+            Value::Function(id) => id.0 < self.functions.permanent,
+            _ => false,
+        }
+    }
+
     /// Frees all objects that are not permanent.
     pub(crate) fn reset(&mut self) {
         self.strings.reset();
@@ -98,6 +114,8 @@ pub(crate) struct Arena<T> {
     is_unchanged: Vec<bool>,
     /// The other slots of the saved heap.
     changed: Vec<usize>,
+    /// Which slots have an object from before [`Heap::seal`].
+    is_sealed: Vec<bool>,
 }
 
 impl<T: Object> Arena<T> {
@@ -113,7 +131,19 @@ impl<T: Object> Arena<T> {
         Ok(Id(self.slots.len() - 1))
     }
 
+    pub(crate) fn is_sealed(&self, id: Id) -> bool {
+        self.is_sealed.get(id.0) == Some(&true)
+    }
+
+    fn seal(&mut self) {
+        self.is_sealed = vec![true; self.slots.len()];
+        for index in &self.free {
+            self.is_sealed[*index] = false;
+        }
+    }
+
     fn reset(&mut self) {
+        self.is_sealed = Vec::new();
         self.slots.truncate(self.permanent);
         self.slots.shrink_to(self.permanent + SPARE_SLOTS_MAX);
         self.free = Vec::new();

@@ -6,6 +6,7 @@ mod checkpoint;
 mod execute;
 mod messages;
 mod operators;
+mod sealed;
 
 use std::mem;
 
@@ -102,6 +103,8 @@ impl Lua {
             resumed: Vec::new(),
             random: options.seed,
             json: JsonOptions::default(),
+            has_used_json: false,
+            protects_sealed: false,
         };
         let result = body(&mut vm);
         while let Some((table, key, value)) = vm.replaced.pop() {
@@ -133,6 +136,9 @@ pub struct Vm<'h> {
     pub(crate) resumed: Vec<(Id, usize)>,
     pub(crate) random: u64,
     pub(crate) json: JsonOptions,
+    /// Whether `cjson` has encoded or decoded anything.
+    pub(crate) has_used_json: bool,
+    protects_sealed: bool,
 }
 
 impl Vm<'_> {
@@ -196,6 +202,11 @@ impl Vm<'_> {
     /// The steps so far.
     pub fn steps(&self) -> u64 {
         self.heap.meter.steps()
+    }
+
+    /// Whether the run has changed options of `cjson`, and has neither encoded nor decoded.
+    pub fn has_unused_json_options(&self) -> bool {
+        !self.has_used_json && self.json != JsonOptions::default()
     }
 
     /// Makes a string.
@@ -270,7 +281,10 @@ impl Vm<'_> {
             Value::Number(number) if number.is_nan() => {
                 Err(self.error_at(0, b"table index is NaN"))
             }
-            key => self.heap.set(table, key, value),
+            key => {
+                self.check_field(table, key, value)?;
+                self.heap.set(table, key, value)
+            }
         }
     }
 
@@ -283,6 +297,7 @@ impl Vm<'_> {
     /// Sets or removes the metatable. It raises an error for a read-only table.
     pub fn set_metatable(&mut self, table: Id, metatable: Option<Id>) -> Result {
         self.check_writable(table)?;
+        self.check_unsealed(table)?;
         self.heap.tables[table].metatable = metatable;
         Ok(())
     }

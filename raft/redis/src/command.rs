@@ -221,6 +221,11 @@ impl Command {
         self.has(Flag::Write) || (self.has(Flag::MayWrite) && !self.has(Flag::ReadOnly))
     }
 
+    /// Whether it is EVAL, EVALSHA or FCALL, in either form.
+    pub fn runs_script(&self) -> bool {
+        self.group == Group::Scripting && matches!(self.keys, crate::table::Keys::Counted(_))
+    }
+
     /// Whether it deletes or replaces all keys of a database.
     #[inline]
     pub fn replaces_database(&self) -> bool {

@@ -12,6 +12,7 @@ mod rights;
 mod rows;
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use kelp_seams::mutant;
@@ -20,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::acl::{Denial, Rights, ScriptRefusal};
 use crate::command::Command;
-use crate::script::RecentPrograms;
+use crate::script::{CallLog, RecentPrograms};
 use crate::shard::SlotCheck;
 use crate::table::{Flag, Handler, Spec};
 use crate::{
@@ -82,6 +83,10 @@ pub struct Context<'a> {
     denial: Option<Denial>,
     script_refusals: Vec<ScriptRefusal>,
     pub(crate) slots: Option<&'a SlotCheck>,
+    /// See [`Request::listed_slots`].
+    pub(crate) listed_slots: Option<Range<u16>>,
+    /// Present if the request reports the calls of its scripts.
+    pub(crate) script_calls: Option<Box<CallLog>>,
     /// The handlers that have begun. Only the reply of the first may go to the output.
     call_count: u8,
     /// Where the reply may be encoded, until a sink has taken it.
@@ -123,6 +128,8 @@ impl<'a> Context<'a> {
             denial: None,
             script_refusals: Vec::new(),
             slots: None,
+            listed_slots: None,
+            script_calls: None,
             output: None,
         }
     }
@@ -416,6 +423,18 @@ impl<'a> Context<'a> {
                 error
             });
         }
+        self.listed_slots.clone_from(&request.listed_slots);
+        self.script_calls = request.reports_calls.then(Box::default);
+        let reply = self.run_commands(request)?;
+        let Some(calls) = self.script_calls.take() else {
+            return Ok(reply);
+        };
+        self.reply_bytes = None;
+        Ok(calls.add_to(reply))
+    }
+
+    #[inline]
+    fn run_commands(&mut self, request: &Request) -> Result<Reply> {
         match &request.commands[..] {
             [command] if !request.is_transaction => {
                 let (reply, bytes) = self.run_command(command)?;

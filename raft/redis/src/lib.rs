@@ -96,7 +96,7 @@ pub use overlay::{Overlay, Write};
 pub use reply::Reply;
 pub use request::{Request, Watch};
 pub use scan_cache::ScanCache;
-pub use script::{declares_no_writes, reply_if_in_effect, script_name};
+pub use script::{ScriptCalls, declares_no_writes, reply_if_in_effect, script_name};
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
 pub use types::hash::has_field_deadlines;

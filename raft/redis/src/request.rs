@@ -1,5 +1,7 @@
 //! A command or a transaction, and its encoding in the log (`docs/formats/entry.md`).
 
+use std::ops::Range;
+
 use bytes::{Buf, BufMut, Bytes};
 use kelp_wire::RespVersion;
 
@@ -10,10 +12,17 @@ const FLAG_RESP3: u8 = 1;
 const FLAG_TRANSACTION: u8 = 2;
 const FLAG_DISK_FULL: u8 = 4;
 const FLAG_REVISION: u8 = 8;
-const ALL_FLAGS: u8 = FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL | FLAG_REVISION;
+const FLAG_CALLS: u8 = 16;
+const FLAG_SLOTS: u8 = 32;
+const ALL_FLAGS: u8 =
+    FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL | FLAG_REVISION | FLAG_CALLS | FLAG_SLOTS;
 
 /// What is executed atomically. Invariant: only a transaction has other than one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are the flags of the format"
+)]
 pub struct Request {
     /// The protocol of the reply.
     pub version: RespVersion,
@@ -23,6 +32,10 @@ pub struct Request {
     pub is_disk_full: bool,
     /// Whether apply puts the reply of a pop that takes something into a pair, behind its revision.
     pub reports_revision: bool,
+    /// Whether the reply also has the commands that scripts have called; see [`crate::ScriptCalls`].
+    pub reports_calls: bool,
+    /// The only hash slots that KEYS, SCAN and DBSIZE cover. If it is empty, they fail.
+    pub listed_slots: Option<Range<u16>>,
     /// Nothing is executed unless these keys are unchanged.
     pub watches: Vec<Watch>,
     /// The node has seen no write to the watched keys that are absent, up to this revision.
@@ -58,6 +71,8 @@ impl Request {
             is_transaction: false,
             is_disk_full: false,
             reports_revision: false,
+            reports_calls: false,
+            listed_slots: None,
             watches: Vec::new(),
             absent_through: 0,
             commands: vec![arguments],
@@ -92,8 +107,14 @@ impl Request {
             flag(self.version == RespVersion::V3, FLAG_RESP3)
                 | flag(self.is_transaction, FLAG_TRANSACTION)
                 | flag(self.is_disk_full, FLAG_DISK_FULL)
-                | flag(self.reports_revision, FLAG_REVISION),
+                | flag(self.reports_revision, FLAG_REVISION)
+                | flag(self.reports_calls, FLAG_CALLS)
+                | flag(self.listed_slots.is_some(), FLAG_SLOTS),
         );
+        if let Some(slots) = &self.listed_slots {
+            out.put_u16(slots.start);
+            out.put_u16(slots.end);
+        }
         put_varint(&mut out, self.watches.len() as u64);
         for watch in &self.watches {
             out.put_u8(watch.database);
@@ -123,6 +144,11 @@ impl Request {
     #[doc(hidden)]
     pub fn decode_in_place(&mut self, mut body: Bytes) -> Result<()> {
         let flags = body.try_get_u8()?;
+        self.listed_slots = if flags & FLAG_SLOTS == 0 {
+            None
+        } else {
+            Some(body.try_get_u16()?..body.try_get_u16()?)
+        };
         self.watches.clear();
         for _ in 0..take_varint(&mut body)? {
             self.watches.push(Watch {
@@ -148,6 +174,7 @@ impl Request {
         self.is_transaction = flags & FLAG_TRANSACTION != 0;
         self.is_disk_full = flags & FLAG_DISK_FULL != 0;
         self.reports_revision = flags & FLAG_REVISION != 0;
+        self.reports_calls = flags & FLAG_CALLS != 0;
         if flags & !ALL_FLAGS != 0 || !(self.is_transaction || count == 1) {
             return Err(Error::Corrupt("request"));
         }

@@ -4,6 +4,7 @@
 
 mod api;
 mod cache;
+mod calls;
 mod convert;
 mod engine;
 mod functions;
@@ -27,6 +28,8 @@ use crate::{Context, Environment, Error, Overlay, Reply, Result, Store};
 use api::Access;
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
+pub(crate) use calls::CallLog;
+pub use calls::ScriptCalls;
 use engine::Invocation;
 pub(crate) use functions::put_libraries;
 pub use functions::reply_if_in_effect;

@@ -334,6 +334,7 @@ impl ApplierJob {
                 // The leader counts the reads, so that a sum over all nodes has each once.
                 let lookups = responder.as_ref().map_or_default(|_| lookups);
                 self.published.counts.add_effects(&effects.events, lookups);
+                self.published.counts.note_surplus(effects.surplus_bytes);
             }
             // Each Redis entry would sort the batch again. Its work also counts towards the next flush,
             // because a restart repeats it.

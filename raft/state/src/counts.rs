@@ -20,7 +20,8 @@ mod samples;
 mod scope;
 mod spans;
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_redis::{Event, Lookups};
 use kelp_storage::{IndexedBatch, Keyspace};
@@ -47,6 +48,7 @@ pub struct StateCounts {
     journal: Mutex<Journal>,
     estimates: Mutex<Estimates>,
     totals: Mutex<AppliedTotals>,
+    surplus_bytes: Arc<AtomicU64>,
 }
 
 /// What the entries have done that this replica has applied since its start.
@@ -72,6 +74,7 @@ impl StateCounts {
             journal: Mutex::default(),
             estimates: Mutex::new(Estimates::new(is_empty)),
             totals: Mutex::default(),
+            surplus_bytes: Arc::default(),
         }
     }
 
@@ -109,6 +112,16 @@ impl StateCounts {
         if lookups != Lookups::default() {
             lock(&self.totals).lookups += lookups;
         }
+    }
+
+    /// Notes that a request has stored this much more than it has sent.
+    pub fn note_surplus(&self, bytes: u64) {
+        self.surplus_bytes.fetch_max(bytes, Ordering::Relaxed);
+    }
+
+    /// The largest such surplus. Its reader lowers it as time passes.
+    pub fn surplus_bytes(&self) -> &Arc<AtomicU64> {
+        &self.surplus_bytes
     }
 
     /// The totals, which never decrease.

@@ -86,6 +86,9 @@ impl<T: Object> Arena<T> {
     /// Frees the unmarked objects, and returns the size of the others.
     fn sweep(&mut self, marks: &[bool], meter: &Meter) -> usize {
         meter.count(self.slots.len() - self.permanent);
+        for (is_sealed, is_live) in self.is_sealed.iter_mut().zip(marks) {
+            *is_sealed &= *is_live;
+        }
         let last_live = marks.iter().rposition(|mark| *mark);
         self.slots.truncate(last_live.map_or(0, |last| last + 1));
         self.free.clear();

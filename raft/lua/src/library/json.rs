@@ -65,6 +65,7 @@ impl Vm<'_> {
     }
 }
 
+#[derive(PartialEq, Eq)]
 pub(crate) struct JsonOptions {
     sparse_as_object: usize,
     sparse_ratio: usize,
@@ -151,6 +152,7 @@ struct Level {
 }
 
 fn encode<const FOLLOWS_MARKS: bool>(vm: &mut Vm<'_>) -> Result {
+    vm.has_used_json = true;
     vm.require(vm.arguments().len() == 1, 1, "expected 1 argument")?;
     Output::push_result(vm, write_argument::<FOLLOWS_MARKS>)
 }

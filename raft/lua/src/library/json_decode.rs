@@ -7,6 +7,7 @@ use crate::{Error, Id, Result, Value, Vm, number};
 const TOKEN_STEPS: usize = 3;
 
 pub(super) fn decode(vm: &mut Vm<'_>) -> Result {
+    vm.has_used_json = true;
     vm.require(vm.arguments().len() == 1, 1, "expected 1 argument")?;
     let text = vm.text_argument(1)?;
     if let [0, _, ..] | [_, 0, ..] = *text {

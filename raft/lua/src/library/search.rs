@@ -93,6 +93,7 @@ fn next_match(vm: &mut Vm<'_>) -> Result {
     let Some(found) = matcher.search(vm, from as usize)? else {
         return Ok(());
     };
+    vm.check_state()?;
     vm.state()[2] = found.end.max(found.start + 1).into();
     push_captures(vm, &matcher, &found)
 }

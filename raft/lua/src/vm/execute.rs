@@ -147,7 +147,9 @@ impl Vm<'_> {
                 return Ok(());
             }
             Instruction::SetUpvalue(index, value) => {
-                *self.cell(self.upvalue(active, index)) = read(value);
+                let (cell, value) = (self.upvalue(active, index), read(value));
+                self.check_cell(cell, value)?;
+                *self.cell(cell) = value;
                 return Ok(());
             }
             Instruction::SetGlobal(name, value) => {

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use super::listing::{live_keys, records};
+use super::listing::{listed_keys, records};
 use super::object;
 use crate::arguments::{database, is};
 use crate::collection::copy::Image;
@@ -35,7 +35,7 @@ commands! {
 }
 
 fn dbsize(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
-    live_keys(context, records(context, &[]))
+    listed_keys(context, &[])?
         .try_fold(0, |count, key| key.map(|_| count + 1))
         .map(Reply::Integer)
 }

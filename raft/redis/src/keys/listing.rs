@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::acl::ReadFilter;
 use crate::arguments::{integer, is, keyword, next};
+use crate::cluster::slot_of;
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
 use crate::stored::Stored;
@@ -38,7 +39,7 @@ pub fn stored_cursor(store: &dyn Store, database: u8, cursor: u64) -> Result<Opt
 
 pub(super) fn keys(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (pattern, mut found) = (Glob::new(&arguments[1]), Vec::new());
-    for key in live_keys(context, records(context, pattern.prefix())) {
+    for key in listed_keys(context, pattern.prefix())? {
         let key = key?;
         if pattern.matches_in(context, &key)? {
             found.push(key);
@@ -59,6 +60,7 @@ pub(super) fn scan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
             _ => return Err(Error::syntax()),
         }
     }
+    let is_listed = slot_filter(context)?;
     let (database, mut span) = (context.database, records(context, pattern.prefix()));
     if let Some(last) = position_in(context.get(&slot_key(cursor))?, database, cursor)? {
         span.start = span.start.max(join(&[&record_key(database, &last), &[0]]));
@@ -73,6 +75,7 @@ pub(super) fn scan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
         bytes += row.0.len() + row.1.len();
         last = row.0.clone();
         if let Some((key, value)) = if_live(context, row)?
+            && is_listed(&key)
             && kind.is_none_or(|name| is(name, value.kind.name()))
             && pattern.matches_in(context, &key)?
         {
@@ -142,11 +145,30 @@ pub(super) fn records(context: &Context<'_>, prefix: &[u8]) -> Span {
     prefix_span(record_key(context.database, prefix))
 }
 
-/// The user keys in a span of records that have not expired, and that the user may read.
-pub(super) fn live_keys<'a>(
+/// The live keys with a prefix that KEYS and DBSIZE cover.
+pub(super) fn listed_keys<'a>(
     context: &'a Context<'_>,
-    span: Span,
-) -> impl Iterator<Item = Result<Bytes>> + 'a {
+    prefix: &'a [u8],
+) -> Result<impl Iterator<Item = Result<Bytes>> + 'a> {
+    let is_listed = slot_filter(context)?;
+    let keys = live_keys(context, records(context, prefix));
+    Ok(keys.filter(move |key| !key.as_ref().is_ok_and(|key| !is_listed(key))))
+}
+
+/// Says whether a key is in the slots that the request lists.
+fn slot_filter(context: &Context<'_>) -> Result<impl Fn(&[u8]) -> bool + use<>> {
+    let slots = context.listed_slots.clone();
+    let slots = slots.map(|slots| usize::from(slots.start)..usize::from(slots.end));
+    if slots.as_ref().is_some_and(std::ops::Range::is_empty) {
+        return Err(Error::of(
+            "CLUSTERDOWN the nodes do not agree about the slots yet, so this one cannot list its keys",
+        ));
+    }
+    Ok(move |key: &[u8]| slots.as_ref().is_none_or(|own| own.contains(&slot_of(key))))
+}
+
+/// The user keys in a span of records that have not expired, and that the user may read.
+fn live_keys<'a>(context: &'a Context<'_>, span: Span) -> impl Iterator<Item = Result<Bytes>> + 'a {
     readable_rows(context, span)
         .map(|row| Ok(if_live(context, row?)?.map(|(key, _)| key)))
         .filter_map(Result::transpose)

@@ -164,6 +164,7 @@ pub(super) struct ScriptHost<'c, 'a> {
     /// The cause of [`lua::Error::Host`].
     pub(super) failure: Cell<Option<Error>>,
     pub(super) is_in_command: Cell<bool>,
+    has_called: Cell<bool>,
 }
 
 impl Host for ScriptHost<'_, '_> {
@@ -180,6 +181,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             registry: RefCell::new(None),
             failure: Cell::new(None),
             is_in_command: Cell::new(false),
+            has_called: Cell::new(false),
         }
     }
 
@@ -189,6 +191,13 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
 
     pub(super) fn version(&self) -> RespVersion {
         self.context.borrow().version
+    }
+
+    /// Whether the run has only set options of `cjson`, which it must have meant for later runs.
+    pub(super) fn has_only_set_options(&self, vm: &Vm<'_>) -> bool {
+        !self.has_called.get()
+            && vm.has_unused_json_options()
+            && self.context.borrow().has_features(MIGRATION_FEATURES)
     }
 
     /// Ends the run with an error that the script cannot catch.
@@ -248,6 +257,10 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         if let Some(slots) = context.slots {
             slots.add_call(context.database, row, &context.command_to_check(arguments))?;
         }
+        let database = context.database;
+        if let Some(calls) = &mut context.script_calls {
+            calls.add(database, arguments);
+        }
         let reply = context.call(row, arguments);
         context.release_finished();
         let reply = reply?;
@@ -284,6 +297,7 @@ fn command(vm: &Vm<'_>) -> lua::Result<std::result::Result<Vec<Bytes>, &'static 
 fn call(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>, raises: bool) -> lua::Result {
     let arguments = command(vm)?.map_err(|problem| Error::new(format!("ERR {problem}")));
     host.is_in_command.set(true);
+    host.has_called.set(true);
     let result = caught(arguments.and_then(|arguments| host.execute(&arguments)));
     host.is_in_command.set(false);
     let reply = result.map_err(|error| host.fail(error))?;

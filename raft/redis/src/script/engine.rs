@@ -18,7 +18,7 @@ use super::header::Flags;
 use super::libraries::Function;
 use super::register::Registry;
 use super::result::{ITEM_BYTES, build, measure};
-use crate::{Context, Error, Reply, Result};
+use crate::{Context, Error, MIGRATION_FEATURES, Reply, Result};
 
 /// The work of one step. A script that only computes reaches its step limit before the budget.
 const STEP_WORK: u64 = 4;
@@ -28,6 +28,9 @@ const LOAD_STEPS_MAX: u64 = 1_000_000;
 const KEPT_STEPS_MIN: u64 = 256;
 /// The memory of a function in a registry, besides its texts.
 const REGISTERED_BYTES: usize = 256;
+
+const UNUSED_OPTIONS: &str =
+    "ERR options of cjson end with the call; set them in each script or function that needs them";
 
 type Interpreter = Cell<Option<Box<(Lua, Globals)>>>;
 
@@ -115,12 +118,18 @@ pub(super) fn run_function(
         .as_ref()
         .filter(|_| was_cached && context.is_cached_work_free());
     let free_steps = free.map_or(0, |kept| kept.checkpoint.steps());
-    let options = RunOptions::default();
+    let (options, protects) = (
+        RunOptions::default(),
+        context.has_features(MIGRATION_FEATURES),
+    );
     run(context, access, options, free_steps, |vm, host, globals| {
         let call = |vm: &mut Vm<'_>, registry: &Registry| {
             let entry = registry.get(&function.name.to_ascii_lowercase());
             let (_, callback) = entry.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
             vm.use_globals(globals.function);
+            if protects {
+                vm.protect_sealed();
+            }
             let tables = invocation.tables(vm)?;
             let result = vm.call(*callback, &tables);
             reply(vm, host, result, &function.name.escape_ascii())
@@ -190,6 +199,7 @@ fn run_top_level(
     vm.use_globals(globals.library);
     let main = vm.load(&program.chunk)?;
     vm.call(main, &[])?;
+    vm.seal();
     Ok(host.registry.take().unwrap_or_default())
 }
 
@@ -264,6 +274,9 @@ fn reply(
 ) -> lua::Result<Reply> {
     let Err(lua::Error::Raised(error)) = result else {
         let value = result?;
+        if host.has_only_set_options(vm) {
+            return Ok(Reply::Error(UNUSED_OPTIONS.into()));
+        }
         host.charge_reply(ITEM_BYTES * measure(vm, value, 0)?)?;
         return Ok(vm.uncounted(|vm| build(vm, value, host.version(), 0)));
     };

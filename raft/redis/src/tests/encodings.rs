@@ -30,7 +30,7 @@ fn requests() -> impl Strategy<Value = Request> {
         },
     );
     (
-        any::<[bool; 4]>(),
+        any::<[bool; 6]>(),
         vec(watch, 0..3),
         vec(vec(bytes(), 1..4), 0..3),
     )
@@ -39,6 +39,8 @@ fn requests() -> impl Strategy<Value = Request> {
             is_transaction: flags[1] || commands.len() != 1,
             is_disk_full: flags[2],
             reports_revision: flags[3],
+            reports_calls: flags[4],
+            listed_slots: flags[5].then_some(300..16_384),
             absent_through: 7 * u64::from(watches.iter().any(Watch::is_absent)),
             watches,
             commands,

@@ -189,6 +189,9 @@ impl Execution<'_> {
         if let Some(refusal) = self.slots.refusal(command.head.database, &operation) {
             return Ok(refusal);
         }
+        if self.is_out_of_memory(&operation) {
+            return Ok(CommandReply::of(ReplyStatus::OutOfMemory));
+        }
         // Other commands read only the batch, so it must hold the writes of earlier Redis requests.
         if !matches!(operation, OperationRef::Redis { .. }) {
             self.store_overlay();

@@ -38,6 +38,8 @@ pub enum ReplyStatus {
     Moved = 10,
     /// The relaying node has cancelled this number; nothing is executed under it.
     Cancelled = 11,
+    /// The data is over `maxmemory`; nothing was changed.
+    OutOfMemory = 12,
     /// The body is not laid out as the opcode says.
     Malformed = 16,
     /// This version of the state machine does not execute the opcode.
@@ -61,7 +63,7 @@ pub enum ReplyStatus {
 }
 
 impl ReplyStatus {
-    const ALL: [Self; 22] = [
+    const ALL: [Self; 23] = [
         Self::Ok,
         Self::NotFound,
         Self::ConditionFalse,
@@ -74,6 +76,7 @@ impl ReplyStatus {
         Self::Deferred,
         Self::Moved,
         Self::Cancelled,
+        Self::OutOfMemory,
         Self::Malformed,
         Self::UnknownOpcode,
         Self::UnknownFlags,

@@ -171,6 +171,19 @@ impl<'a> RedisView<'a> {
         }
     }
 
+    /// Whether a key, or a field of it, has expired by the time of the request and is still stored.
+    /// Its removal will look like a write.
+    pub fn awaits_expiry(&mut self, database: u8, key: &[u8]) -> Result<bool, StateError> {
+        let (record, mut is_hidden) = (kelp_redis::layout::record_key(database, key), false);
+        let store = &self.store;
+        let context = Context::new(store, &mut self.overlay, self.environment, database);
+        let outcome = context.run(|context| {
+            is_hidden = context.head(key)?.is_none() && store.get(&record)?.is_some();
+            Ok(kelp_redis::Reply::Null)
+        });
+        Ok(outcome.map_err(|error| store.cause_of(&error))?.saw_overdue || is_hidden)
+    }
+
     /// The next piece of an RDB file of this state.
     pub fn write_rdb(&self, writer: &mut RdbWriter) -> Result<Option<Bytes>, StateError> {
         self.read(|store| writer.next_piece(store, self.environment))

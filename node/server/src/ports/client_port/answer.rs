@@ -173,6 +173,12 @@ fn command_reply(
         plain_refusal(out, mark, status, &String::from_utf8_lossy(&reply.value));
         return status;
     }
+    if reply.status == ReplyStatus::OutOfMemory {
+        let text =
+            "the data is over maxmemory, and no key can be evicted; delete keys or raise the limit";
+        plain_refusal(out, mark, status, text);
+        return status;
+    }
     if status.is_error() {
         return refused_command(out, mark, reply.status);
     }
@@ -304,6 +310,7 @@ fn status_of(status: ReplyStatus) -> Status {
         ReplyStatus::UnknownOpcode | ReplyStatus::UnknownFlags => Status::Unsupported,
         ReplyStatus::Forbidden => Status::Refused,
         ReplyStatus::TryAgain => Status::Overloaded,
+        ReplyStatus::OutOfMemory => Status::Unavailable,
         _ => Status::BadRequest,
     }
 }

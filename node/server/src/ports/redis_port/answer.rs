@@ -100,6 +100,7 @@ pub(super) fn apply_failure(reply: &CommandReply) -> Option<Failure> {
         ReplyStatus::ExecutedForgotten => Failure::executed(FORGOTTEN),
         ReplyStatus::SessionExpired => Failure::expired_session(),
         ReplyStatus::WrongType => kelp_redis::Error::wrong_type().into(),
+        ReplyStatus::OutOfMemory => kelp_redis::Error::out_of_memory().into(),
         ReplyStatus::NotANumber => kelp_redis::Error::not_integer().into(),
         ReplyStatus::OutOfRange => Failure::of("ERR increment or decrement would overflow"),
         ReplyStatus::TryAgain => Failure::unavailable(

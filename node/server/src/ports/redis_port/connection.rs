@@ -21,6 +21,7 @@ use super::execute::Call;
 use super::listener::{PortMode, ServerKind};
 use super::node::NodeCall;
 use super::node::clients::{Addresses, Client, Interrupt};
+use super::node::cluster::division::slots_of_request;
 use super::node::sentinel::check_rights;
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
@@ -191,6 +192,9 @@ impl Connection {
         request.is_disk_full = self.context.port.disk_space.refusal().is_some();
         request.reports_revision = self.numbers.as_ref().is_some_and(|own| own.wants_revisions)
             && self.context.replica().raft.features() >= EXACT_FEATURES;
+        if self.is_cluster() {
+            request.listed_slots = slots_of_request(&self.context, &request);
+        }
         Arc::new(Call {
             database: self.database,
             request,

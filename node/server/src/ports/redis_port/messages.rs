@@ -129,10 +129,20 @@ fn send_next(parts: &mut Parts, goes_first: bool) -> bool {
             .connection
             .recipient
             .route_change(key, revision, login, version),
-        // Any user can redirect to it, and a library that ignores the channel of a message
-        // would take the name of a key for an event.
-        Some(Delivery::Redirected(_)) if parts.connection.recipient.follows_sentinel() => None,
-        Some(Delivery::Redirected(keys)) => parts
+        // It has subscribed since the redirect. The sender drops its cache when it is closed.
+        Some(Delivery::Redirected(_, sender))
+            if parts.connection.recipient.mistakes_invalidations(version) =>
+        {
+            if let Some(sender) = parts.context.registry().clients.get(sender) {
+                tracing::warn!(
+                    client = sender.id,
+                    "closing a Redis client: it redirects invalidations to a subscriber of Sentinel's events"
+                );
+                sender.kill();
+            }
+            None
+        }
+        Some(Delivery::Redirected(keys, _)) => parts
             .connection
             .recipient
             .invalidation(keys, login, version),

@@ -25,6 +25,8 @@ pub(super) struct Pass {
     served_bytes: usize,
     /// The bytes that had arrived behind the last parsed command.
     arrived_bytes: usize,
+    /// If that command had arrived when the node last caught up for it, the bytes behind it that had too.
+    caught_up_bytes: Option<usize>,
     /// Whether that command was answered directly.
     has_answered: bool,
     facts: NodeFacts,
@@ -45,6 +47,9 @@ impl Pass {
     pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
         self.arrived_bytes = input_bytes - bytes;
         self.has_answered = false;
+        if let Some(left) = self.caught_up_bytes {
+            self.caught_up_bytes = left.checked_sub(bytes);
+        }
         match self.served_bytes.checked_sub(bytes) {
             Some(left) => self.served_bytes = left,
             None => self.view = None,
@@ -79,6 +84,16 @@ impl Pass {
         (self.view, self.served_bytes) = (Some(view), arrived.bytes);
         // The slots are checked after the view is taken.
         self.forget_facts();
+    }
+
+    /// Like `share_view`, after the node has applied what such a view has.
+    pub(super) fn note_caught_up(&mut self, arrived: Arrived) {
+        self.caught_up_bytes = Some(arrived.bytes);
+    }
+
+    /// Whether that has happened since the last parsed command arrived.
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.caught_up_bytes.is_some()
     }
 
     #[inline]

@@ -10,13 +10,14 @@ pub(super) mod node;
 pub(super) mod parts;
 pub(super) mod pops;
 pub(super) mod relay;
+mod script_calls;
 mod staged;
 mod task;
 mod transaction;
 pub(super) mod view;
 
 use kelp_raft::ReplyStatus;
-use kelp_redis::route::TransactionCommand;
+use kelp_redis::route::{NodeCommand, TransactionCommand};
 
 use super::RedisContext;
 use super::answer::lane_failure;
@@ -32,6 +33,7 @@ use log::Log;
 use node::NodeCommands;
 use parts::Parts;
 use relay::Relay;
+use script_calls::Observers;
 use staged::Staged;
 use view::View;
 
@@ -176,18 +178,28 @@ impl Runners {
         match plan.place {
             Place::View(_) | Place::Log(_) => unreachable!("it has started"),
             Place::Immediate => node::answer_at_once(parts, mark, command, words),
-            Place::Script => match parts.connection.single_call(words) {
-                call if parts.context.writing_scripts.contains(&call) => {
-                    self.log.propose(parts, mark, call);
+            Place::Script => {
+                let mut call = parts.connection.single_call(words);
+                let observers = Observers::of(parts, [command].into_iter());
+                match observers.and_then(|own| own.ask(parts, &mut call)) {
+                    Some(observers) => observers.run(parts, mark, call),
+                    None if parts.context.writing_scripts.contains(&call) => {
+                        self.log.propose(parts, mark, call);
+                    }
+                    None => self.view.run_script(parts, mark, call),
                 }
-                call => self.view.run_script(parts, mark, call),
-            },
+            }
             Place::Blocking => self
                 .blocking
                 .start(parts, &mut self.log, mark, command, words),
             Place::Staged => self.staged.start(parts, mark, words),
             Place::Task(work) => task::start(parts, mark, work, command, words),
-            Place::Shard(target) => self.relay.start(parts, mark, command, words, target),
+            Place::Shard(target) => {
+                if let Some(observers) = Observers::of(parts, [command].into_iter()) {
+                    observers.note_unknown(parts);
+                }
+                self.relay.start(parts, mark, command, words, target);
+            }
             Place::Spread => relay::spread(parts, mark, command, words),
             Place::Queued => transaction::queue(parts, mark, command, words),
             Place::Transaction(TransactionCommand::Watch) => {
@@ -199,11 +211,18 @@ impl Runners {
                 node::publish(parts, mark, turn, command, topic, &words);
             }
             Place::Copies => blocking::count_copies(parts, mark, words),
-            Place::Node(node, turn) => parts.in_turn(mark, turn, move |parts| {
-                parts.hand_to(move |own: &mut NodeCommands, parts| {
-                    own.start(parts, mark, turn, command, node, words);
-                });
-            }),
+            Place::Node(node, turn) => {
+                let start = move |parts: &mut Parts| {
+                    parts.hand_to(move |own: &mut NodeCommands, parts| {
+                        own.start(parts, mark, turn, command, node, words);
+                    });
+                };
+                if matches!(node, NodeCommand::Subscribe(_)) {
+                    node::once_caught_up(parts, mark, turn, start);
+                } else {
+                    parts.in_turn(mark, turn, start);
+                }
+            }
         }
     }
 

@@ -15,6 +15,7 @@ mod ledger;
 pub(crate) mod notice;
 #[cfg(test)]
 mod tests;
+mod unknowns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -29,7 +30,7 @@ use kelp_seams::Monotonic;
 use tokio::sync::Notify;
 
 use crate::base::lock::lock;
-use account::{Account, Credit};
+use account::{Account, Credit, Price};
 pub(crate) use account::{GroupPrice, Payment};
 pub(super) use credit::Pacer;
 use effects::Effects;
@@ -67,7 +68,7 @@ enum Holder {
 /// A held write's place in the queue. Dropping it leaves the queue.
 pub(crate) struct Wait {
     /// The credit that it needs; `None` if it waits for a key.
-    price: Option<u64>,
+    price: Option<Price>,
     payment: Mutex<Option<Payment>>,
     is_over: AtomicBool,
     waker: AtomicWaker,
@@ -111,7 +112,7 @@ impl Holds {
             None => &Effects::of(commands),
         };
         let mut state = lock(&self.state);
-        let (is_held, price) = (state.holds(effects), state.account.price_of(effects));
+        let (is_held, price) = (state.holds(effects), effects.price());
         let paid = paid.or_else(|| (!effects.adds_data).then(Payment::default));
         if !is_held && let Some(payment) = paid.or_else(|| state.account.pay(price)) {
             return Some(payment);
@@ -141,7 +142,7 @@ impl Holds {
     #[inline]
     pub(crate) fn group_price(&self) -> Option<Box<GroupPrice>> {
         self.is_active().then_some(())?;
-        let credit = lock(&self.state).account.credit?;
+        let credit = lock(&self.state).account.current_credit()?;
         Some(Box::new(GroupPrice::new(credit)))
     }
 

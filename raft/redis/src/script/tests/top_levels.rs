@@ -2,7 +2,7 @@
 
 use crate::script::cache;
 use crate::testing::{Server, split};
-use crate::{Reply, Request, WORK_MAX};
+use crate::{EXACT_FEATURES, MIGRATION_FEATURES, Reply, Request, WORK_MAX};
 
 /// `f` shows all that a function can observe, and then changes the state as its argument says.
 const STATEFUL: &str = "
@@ -53,8 +53,12 @@ fn a_checkpoint_changes_neither_reply_nor_work() {
         assert_eq!(reply, Reply::bulk("l"));
         let outcomes = |mut server: Server| {
             let mut outcomes = Vec::new();
-            for work_max in [WORK_MAX, 30_000] {
-                server.environment.work_max = work_max;
+            for (features, work_max) in [
+                (EXACT_FEATURES, WORK_MAX),
+                (EXACT_FEATURES, 30_000),
+                (MIGRATION_FEATURES, WORK_MAX),
+            ] {
+                (server.features, server.environment.work_max) = (features, work_max);
                 let actions = "change change collect change load suspend fail exceed nothing";
                 for action in actions.split(' ') {
                     let outcome = server.outcome(&format!("fcall f 0 {action}"));
@@ -65,7 +69,8 @@ fn a_checkpoint_changes_neither_reply_nor_work() {
         };
         let continued = outcomes(server.clone());
         assert!(matches!(continued[0].0, Reply::Array(_)), "{continued:?}");
-        assert_eq!(cache::drop_top_levels(), 1);
+        // One for each edition.
+        assert_eq!(cache::drop_top_levels(), 2);
         assert_eq!(continued, outcomes(server));
     }
 }
@@ -120,4 +125,69 @@ fn checkpoints_are_bounded_in_bytes_and_follow_the_source() {
         server.check("fcall f 0", &format!(":{length}"));
     }
     assert!((2..=4).contains(&cache::drop_top_levels()));
+}
+
+#[test]
+fn a_change_that_the_next_call_would_not_see_is_an_error() {
+    let top = "local count, unset, list, words = 0, nil, {2, 1, {}}, ('a b'):gmatch('%a') \
+        local numbers, garbage = {2, 1}, {} garbage = nil";
+    let refused = [
+        "count = count + 1",
+        "unset = 'value'",
+        "list[3].field = 1",
+        "list[1] = nil",
+        "rawset(list, 'field', 1)",
+        "table.insert(list, 1)",
+        "table.remove(list)",
+        "table.sort(numbers)",
+        "setmetatable(list, {})",
+        "words()",
+        "collectgarbage() count = 1",
+    ];
+    let allowed = [
+        "count, list[1] = 0, 2",
+        "unset, list.call = cjson, redis.call",
+        "local own = {list} own[2] = count table.insert(own, 1)",
+        "local n = 0 local function add() n = n + 1 end add()",
+        "collectgarbage() for i = 1, 9 do local own = {} own.x = i end",
+    ];
+    // With the loop, the calls start at a checkpoint.
+    for start in ["", "for i = 1, 300 do end"] {
+        for (bodies, is_refused) in [(&refused[..], true), (&allowed[..], false)] {
+            for body in bodies {
+                let mut server = Server::new();
+                let function =
+                    format!("redis.register_function('f', function() {body} return 1 end)");
+                load(&mut server, "l", &format!("{start} {top} {function}"));
+                for _ in 0..2 {
+                    let reply = server.run("fcall f 0");
+                    let expected = if is_refused {
+                        "library's top level"
+                    } else {
+                        ":1"
+                    };
+                    assert!(reply.contains(expected), "{body}: {reply}");
+                    assert_eq!(reply.starts_with('-'), is_refused, "{body}: {reply}");
+                }
+                server.features = EXACT_FEATURES;
+                server.check("fcall f 0", ":1");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_call_that_only_sets_options_of_cjson_is_an_error() {
+    let mut server = Server::new();
+    let eval = |rest: &str| format!("eval \"cjson.encode_number_precision(3) {rest} return 1\" 0");
+    server.check_start(&eval(""), "-ERR options of cjson end with the call");
+    for rest in [
+        "cjson.encode(1)",
+        "redis.call('ping')",
+        "cjson.encode_number_precision(14)",
+    ] {
+        server.check(&eval(rest), ":1");
+    }
+    server.features = EXACT_FEATURES;
+    server.check(&eval(""), ":1");
 }

@@ -70,7 +70,10 @@ impl Execution<'_> {
         }
         let reply = self.run_command(node, command)?;
         // These are not stored: the client retries the command.
-        if !matches!(reply.status, ReplyStatus::TryAgain | ReplyStatus::Moved) {
+        if !matches!(
+            reply.status,
+            ReplyStatus::TryAgain | ReplyStatus::Moved | ReplyStatus::OutOfMemory
+        ) {
             record.highest = record.highest.max(sequence);
             self.keep_reply(session, &mut record, sequence, &reply);
             self.sessions.put(session, record);

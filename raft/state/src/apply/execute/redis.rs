@@ -29,7 +29,7 @@ use super::pop_journal::PopJournal;
 use super::put_back::{may_be_put_back, take_pop_revision};
 use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
-use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES};
+use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES, MIGRATION_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::shard::{PublishCount, moved};
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
@@ -82,6 +82,8 @@ pub struct RedisEffects {
     pub script_refusals: Vec<(NodeId, ScriptRefusal)>,
     /// The work that the requests were charged.
     pub work: u64,
+    /// Under `maxmemory`, the most bytes that one request has stored beyond its own size.
+    pub surplus_bytes: u64,
     /// The count with this entry, if it has messages that other shards must not miss.
     pub published: Option<PublishCount>,
 }
@@ -164,6 +166,11 @@ impl Execution<'_> {
         let Some(mut request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
+        if self.features < MIGRATION_FEATURES
+            && (request.reports_calls || request.listed_slots.is_some())
+        {
+            return Ok(CommandReply::of(ReplyStatus::Malformed));
+        }
         if self.features < EXACT_FEATURES {
             if request.reports_revision {
                 return Ok(CommandReply::of(ReplyStatus::Malformed));
@@ -260,6 +267,9 @@ impl Execution<'_> {
                 outcome.reply = Reply::Array(vec![revision, outcome.reply]);
             }
         }
+        if self.redis.settings.maxmemory != 0 {
+            self.note_surplus(request);
+        }
         let value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {
             self.work += self.bytes_held_since(first_change, first_event) + value.len();
@@ -290,6 +300,19 @@ impl Execution<'_> {
             revision: self.revision,
             value,
         })
+    }
+
+    /// Whether `maxmemory` refuses an operation. Redis requests check that themselves.
+    #[inline]
+    pub(super) fn is_out_of_memory(&self, operation: &OperationRef<'_>) -> bool {
+        self.redis.settings.is_full && self.features >= MIGRATION_FEATURES && operation.may_store()
+    }
+
+    fn note_surplus(&mut self, request: &Request) {
+        let sent_bytes = request.commands.iter().flatten().map(Bytes::len).sum();
+        let bytes = self.redis.overlay.added_bytes(0).saturating_sub(sent_bytes);
+        let largest = &mut self.redis.effects.surplus_bytes;
+        *largest = (bytes as u64).max(*largest);
     }
 
     pub(super) fn may_start_request(&self) -> bool {

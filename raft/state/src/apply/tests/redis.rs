@@ -297,3 +297,38 @@ fn another_opcode_sees_the_requests_before_it_in_its_sub_batch() {
     replica.run(&[redis("set k a"), append("k", "b"), redis("append k c")]);
     assert_eq!(replica.value(b"k").unwrap(), "abc");
 }
+
+#[test]
+fn requests_and_operations_follow_the_rules_of_version_23_only_from_there() {
+    use crate::features::MIGRATION_FEATURES;
+    let flagged = |reports_calls, listed_slots| {
+        operation_of(&Request {
+            reports_calls,
+            listed_slots,
+            ..request("dbsize")
+        })
+    };
+    let (ok, full, malformed) = (
+        ReplyStatus::Ok,
+        ReplyStatus::OutOfMemory,
+        ReplyStatus::Malformed,
+    );
+    for (features, expected) in [
+        (MIGRATION_FEATURES - 1, [ok, ok, ok, malformed, malformed]),
+        (MIGRATION_FEATURES, [full, full, ok, ok, ok]),
+    ] {
+        let mut replica = Replica::new();
+        let limit = redis("kelp.configure maxmemory 1");
+        replica.run_at(NOW, &[raise(features), set("old", "v"), limit]);
+        let operations = [
+            set("k", "v"),
+            transaction(&[], &[set("k", "v")], &[]),
+            remove("old"),
+            flagged(true, None),
+            flagged(false, Some(0..1)),
+        ];
+        let replies = replica.run_at(NOW, &operations);
+        let statuses: Vec<_> = replies.iter().map(|reply| reply.status).collect();
+        assert_eq!(statuses, expected);
+    }
+}

@@ -158,18 +158,26 @@ impl<'a> OperationRef<'a> {
     /// Whether the operation may add data and must be refused on a full disk. Opening a session is
     /// allowed, because deletes may need one. A Redis request carries the disk state to apply.
     pub fn may_add_data(&self) -> bool {
+        self.may_write(true)
+    }
+
+    /// Whether it may store a value, which `maxmemory` refuses. As in Redis, a new deadline is none.
+    pub fn may_store(&self) -> bool {
+        self.may_write(false)
+    }
+
+    fn may_write(&self, counts_deadlines: bool) -> bool {
+        let writes = |part: OperationRef<'_>| part.may_write(counts_deadlines);
         match self {
             Self::Put { .. }
             | Self::Increment { .. }
-            | Self::Expire { .. }
             | Self::Append { .. }
             | Self::CompareAndSwap { value: Some(_), .. } => true,
-            Self::Batch(batch) => batch.parts().any(|part| part.may_add_data()),
-            Self::Transaction(transaction) => [true, false].into_iter().any(|holds| {
-                transaction
-                    .operations(holds)
-                    .any(|part| part.may_add_data())
-            }),
+            Self::Expire { .. } => counts_deadlines,
+            Self::Batch(batch) => batch.parts().any(writes),
+            Self::Transaction(transaction) => [true, false]
+                .into_iter()
+                .any(|holds| transaction.operations(holds).any(writes)),
             _ => false,
         }
     }

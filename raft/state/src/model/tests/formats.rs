@@ -95,7 +95,7 @@ fn every_reply_status_has_a_number_of_its_own() {
     let numbers: Vec<u8> = (0..=u8::MAX)
         .filter(|&n| ReplyStatus::from_number(n).is_some())
         .collect();
-    let expected: Vec<u8> = (0..=11).chain(16..=25).collect();
+    let expected: Vec<u8> = (0..=12).chain(16..=25).collect();
     assert_eq!(numbers, expected);
     for number in numbers {
         assert_eq!(

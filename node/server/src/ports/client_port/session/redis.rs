@@ -40,6 +40,8 @@ impl Session {
             is_disk_full: admission.full_disk.is_some(),
             watches: Vec::new(),
             reports_revision: false,
+            reports_calls: false,
+            listed_slots: None,
             absent_through: 0,
             commands,
         };

@@ -128,6 +128,13 @@ impl Connection {
     fn set_tracking(&mut self, arguments: &[Bytes], memory: &MemoryUse) -> Result<()> {
         let exists = |client| self.context.registry().clients.get(client).is_some();
         if let Some(options) = self.recipient.tracking.parse(arguments, exists)? {
+            let target = self.context.registry().clients.get(options.redirect());
+            if target.is_some_and(|target| target.details().refuses_redirects) {
+                return Err(Failure::of(
+                    "ERR that client follows the events of Sentinel; it takes invalidations only on a \
+                     port for data, in RESP3 or as a subscriber of __redis__:invalidate",
+                ));
+            }
             let served = self.context.replica().raft.slot_guard().served();
             if let Some(served) = served
                 && !options.prefixes().is_empty()

@@ -22,6 +22,8 @@ use crate::ports::redis_port::node::sentinel::{EVENT_CHANNELS, check_rights};
 use crate::ports::redis_port::state::{Subscribed, Tracking, TrackingOptions};
 use crate::ports::redis_port::subscriptions::Subscriptions;
 
+const INVALIDATION_CHANNEL: &str = "__redis__:invalidate";
+
 /// Invariants:
 /// - The registry and CLIENT LIST have exactly these subscriptions and this tracking.
 ///   Transcript: `recipient_registry`.
@@ -43,6 +45,7 @@ impl Recipient {
         client: &Arc<Client>,
         is_sentinel: bool,
     ) -> Self {
+        client.details().refuses_redirects = is_sentinel;
         Self {
             context: Arc::clone(context),
             client: Arc::clone(client),
@@ -70,6 +73,7 @@ impl Recipient {
             }
         }
         self.client.details().subscriptions = [0; 3];
+        self.client.details().refuses_redirects = self.is_sentinel;
         self.stop_tracking();
         if std::mem::take(&mut self.client.details().is_monitor) {
             let count = &self.context.registry().clients.monitor_count;
@@ -124,7 +128,7 @@ impl Recipient {
                 }
                 lock(self.subscriptions()).add(topic, own, &self.client, now);
             }
-            let reply = self.confirm(command, topic, Some(name.clone()));
+            let reply = self.confirm(command, topic, Some(name.clone()), version);
             reply.encode_into(version, &mut out);
         }
         out
@@ -142,19 +146,26 @@ impl Recipient {
             names = self.subscribed.names(topic);
         }
         if names.is_empty() {
-            return self.confirm(command, topic, None).encode(version);
+            return self.confirm(command, topic, None, version).encode(version);
         }
         let mut out = BytesMut::new();
         for name in names {
             self.remove_subscription(topic, &name);
-            let reply = self.confirm(command, topic, Some(name));
+            let reply = self.confirm(command, topic, Some(name), version);
             reply.encode_into(version, &mut out);
         }
         out
     }
 
     /// Shows the new counts in CLIENT LIST, and returns the reply about one name.
-    fn confirm(&self, command: &Command, topic: Topic, name: Option<Bytes>) -> Reply {
+    fn confirm(
+        &self,
+        command: &Command,
+        topic: Topic,
+        name: Option<Bytes>,
+        version: RespVersion,
+    ) -> Reply {
+        self.client.details().refuses_redirects = self.mistakes_invalidations(version);
         self.client.details().subscriptions = self.subscribed.counts();
         let count = Reply::count(self.subscribed.count_in_reply(topic));
         Reply::Push(vec![
@@ -186,10 +197,14 @@ impl Recipient {
         }
     }
 
-    /// Whether it is on the Sentinel port, or has subscribed to a channel of events by its name.
-    pub(crate) fn follows_sentinel(&self) -> bool {
+    /// Whether it may take a redirected invalidation for an event of Sentinel. Any user can redirect
+    /// to it, and a library that subscribes only to events may ignore the channel of a message.
+    pub(crate) fn mistakes_invalidations(&self, version: RespVersion) -> bool {
         let has = |channel: &&str| self.subscribed.has(Topic::Channel, channel.as_bytes());
-        self.is_sentinel || (self.is_subscribed() && EVENT_CHANNELS.iter().any(has))
+        self.is_sentinel
+            || (version == RespVersion::V2
+                && EVENT_CHANNELS.iter().any(has)
+                && !has(&INVALIDATION_CHANNEL))
     }
 
     pub(crate) fn start_tracking(&mut self, options: TrackingOptions) {
@@ -222,11 +237,16 @@ impl Recipient {
     /// Invalidates the keys of a read after its reply, because they may not be registered.
     pub(crate) fn invalidate_read(&self, command: &Command, arguments: &[Bytes]) {
         if self.tracking.is_on() && is_cacheable(command) {
-            for key in command.keys_of(arguments) {
-                let keys = vec![Bytes::copy_from_slice(key)];
-                self.client
-                    .deliver(Delivery::Invalidation(Some(keys), Revision::ABSENT));
-            }
+            let keys = command.keys_of(arguments).into_iter();
+            self.invalidate_keys(keys.map(|key| Bytes::copy_from_slice(key)).collect());
+        }
+    }
+
+    /// Invalidates keys after the reply that has read them.
+    pub(crate) fn invalidate_keys(&self, keys: Vec<Bytes>) {
+        for key in keys {
+            self.client
+                .deliver(Delivery::Invalidation(Some(vec![key]), Revision::ABSENT));
         }
     }
 
@@ -273,7 +293,7 @@ impl Recipient {
                 .filter(|_| version == RespVersion::V3);
         }
         if let Some(target) = self.context.registry().clients.get(redirect) {
-            target.deliver(Delivery::Redirected(keys));
+            target.deliver(Delivery::Redirected(keys, self.client.id));
             return None;
         }
         self.tracking.note_broken_redirect();
@@ -298,7 +318,7 @@ impl Recipient {
             RespVersion::V2 => self.is_subscribed().then(|| {
                 Reply::Push(vec![
                     Reply::bulk("message"),
-                    Reply::bulk("__redis__:invalidate"),
+                    Reply::bulk(INVALIDATION_CHANNEL),
                     keys,
                 ])
             }),

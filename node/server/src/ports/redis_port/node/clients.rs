@@ -91,6 +91,8 @@ pub(crate) struct Details {
     pub(crate) queued: Option<usize>,
     /// Set while it tracks keys; 0 if it receives the invalidations itself.
     pub(crate) redirect: Option<u64>,
+    /// Whether no other client may redirect its invalidations to this one.
+    pub(crate) refuses_redirects: bool,
     pub(crate) is_blocked: bool,
     pub(crate) is_monitor: bool,
     pub(crate) no_evict: bool,
@@ -127,8 +129,8 @@ pub(crate) enum Delivery {
     Invalidation(Option<Vec<Bytes>>, Revision),
     /// This key has changed at this revision, and is still tracked.
     Change(Bytes, Revision),
-    /// The keys of an invalidation that another connection has redirected.
-    Redirected(Reply),
+    /// The keys of an invalidation that another connection has redirected, and its id.
+    Redirected(Reply, u64),
 }
 
 impl Delivery {
@@ -278,7 +280,7 @@ impl Client {
         let bytes = MESSAGE_OVERHEAD_BYTES
             + match &delivery {
                 Delivery::Message(reply) => reply.bytes(),
-                Delivery::Redirected(reply) => reply.bytes(),
+                Delivery::Redirected(reply, _) => reply.bytes(),
                 Delivery::Change(key, _) => key.len(),
                 Delivery::Invalidation(keys, _) => keys
                     .iter()

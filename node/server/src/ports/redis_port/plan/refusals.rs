@@ -98,6 +98,9 @@ pub(super) fn check(
     if facts.transaction.is_open() && command.is(Property::OutsideTransactions) {
         return Err(Failure::of("ERR Command not allowed inside a transaction"));
     }
+    if matches!(plan.place, Place::Queued) {
+        facts.transaction.check_order(command)?;
+    }
     // The ordinary port limits only KELP.ONCE and PUBLISH.
     if facts.kind != ServerKind::Standalone || matches!(command.route, Route::Direct(_)) {
         check_port(command, arguments, facts.kind)?;

@@ -1,7 +1,7 @@
 //! Reports commands to the metrics, MONITOR, SLOWLOG and LATENCY.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -110,20 +110,7 @@ impl Recorder {
         if command.has(Flag::Admin) || !has_monitors(context) {
             return;
         }
-        let millis = context.port.clock.wall().get();
-        let (seconds, millis, address) = (millis / 1_000, millis % 1_000, caller.address());
-        let mut line = format!("{seconds}.{millis:03}000 [{database} {address}]");
-        for argument in arguments {
-            // Only the payload of RESTORE is longer, and its text would have up to 512 MiB.
-            let shown = &argument[..argument.len().min(RespLimits::LARGE.bulk_bytes_max)];
-            let escaped = shown.escape_ascii().to_string().replace("\\'", "'");
-            write!(line, " \"{escaped}\"").expect("a string takes all writes");
-        }
-        let line = SharedMessage::new(Reply::Simple(line.into()));
-        let clients = &context.registry().clients;
-        for monitor in clients.select(|_, details| details.is_monitor) {
-            monitor.deliver(Delivery::Message(Arc::clone(&line)));
-        }
+        show_to_monitors(context, database, &caller.address(), &arguments);
     }
 
     pub(crate) fn note_if_slow(
@@ -168,7 +155,30 @@ pub(crate) fn is_observed(context: &RedisContext) -> bool {
     has_monitors(context) || context.parameters.get(Local::SlowMicros) < SLOW_MICROS.cast_unsigned()
 }
 
-fn has_monitors(context: &RedisContext) -> bool {
+/// Sends one line to each client that has sent MONITOR.
+pub(crate) fn show_to_monitors(
+    context: &RedisContext,
+    database: u8,
+    source: &dyn Display,
+    arguments: &[Bytes],
+) {
+    let millis = context.port.clock.wall().get();
+    let (seconds, millis) = (millis / 1_000, millis % 1_000);
+    let mut line = format!("{seconds}.{millis:03}000 [{database} {source}]");
+    for argument in arguments {
+        // Only the payload of RESTORE is longer, and its text would have up to 512 MiB.
+        let shown = &argument[..argument.len().min(RespLimits::LARGE.bulk_bytes_max)];
+        let escaped = shown.escape_ascii().to_string().replace("\\'", "'");
+        write!(line, " \"{escaped}\"").expect("a string takes all writes");
+    }
+    let line = SharedMessage::new(Reply::Simple(line.into()));
+    let clients = &context.registry().clients;
+    for monitor in clients.select(|_, details| details.is_monitor) {
+        monitor.deliver(Delivery::Message(Arc::clone(&line)));
+    }
+}
+
+pub(crate) fn has_monitors(context: &RedisContext) -> bool {
     let count = &context.registry().clients.monitor_count;
     count.load(Ordering::Relaxed) > 0
 }

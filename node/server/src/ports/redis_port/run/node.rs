@@ -98,10 +98,11 @@ impl NodeCommands {
                 continue;
             }
             if has_tracking_changed {
-                parts
-                    .connection
-                    .recipient
-                    .invalidate_read(command, &arguments);
+                let recipient = &parts.connection.recipient;
+                recipient.invalidate_read(command, &arguments);
+                if command.runs_script() && recipient.tracking.tracks_next_read() {
+                    recipient.invalidate_all();
+                }
             }
             parts.connection.database = command
                 .selected_database(&arguments)
@@ -347,6 +348,32 @@ fn connection_command(
         }
     }
     Ok(Reply::ok())
+}
+
+/// Starts a subscription once this node has applied all that was acknowledged before it arrived, so
+/// that it gets no message of an earlier script or notification.
+pub(super) fn once_caught_up(
+    parts: &mut Parts,
+    mark: Mark,
+    turn: Turn,
+    start: impl FnOnce(&mut Parts) + Send + 'static,
+) {
+    if parts.pass.is_caught_up()
+        || parts.connection.is_sentinel()
+        || parts.context.replica().raft.view_alone().is_some()
+    {
+        return parts.in_turn(mark, turn, start);
+    }
+    let (context, arrived) = (Arc::clone(&parts.context), parts.pass.arrived());
+    let caught_up = async move { context.catch_up().await };
+    parts.alone(mark, caught_up, move |parts, caught_up| {
+        if caught_up.is_ok() {
+            parts.pass.note_caught_up(arrived);
+            return start(parts);
+        }
+        parts.connection.client.quit();
+        parts.fail(mark, Failure::unavailable(NOT_COUNTED));
+    });
 }
 
 /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the

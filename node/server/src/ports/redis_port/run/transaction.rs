@@ -18,6 +18,7 @@ use super::log::hand_to_log;
 use super::node::NodeCommands;
 use super::parts::Parts;
 use super::relay::{Relay, exec_elsewhere, watch_elsewhere};
+use super::script_calls::Observers;
 use super::view::read;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
@@ -26,6 +27,7 @@ use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
+use crate::ports::relay::Exchange;
 use crate::ports::shard::{self, Locality};
 
 pub(crate) const WATCH: Route = Route::Node(NodeCommand::Transaction(TransactionCommand::Watch));
@@ -37,6 +39,7 @@ struct Exec {
     watched: Option<WatchedKeys>,
     call: Arc<Call>,
     may_write: bool,
+    observers: Option<Observers>,
 }
 
 pub(crate) fn control(parts: &mut Parts, mark: Mark, control: TransactionCommand) {
@@ -100,10 +103,7 @@ pub(crate) fn watch(
     }
     let read = async move {
         let checked = context.view_for(credential, database, command, &arguments);
-        let view = checked.await?.view;
-        context
-            .on_disk(move || WatchedKeys::read(&view, keys))
-            .await
+        WatchedKeys::read(&context, checked.await?.view, keys).await
     };
     // The revisions must include the connection's earlier writes, and none of its later ones.
     parts.alone(mark, read, move |parts, seen| {
@@ -128,12 +128,14 @@ fn exec(parts: &mut Parts, mut mark: Mark) {
     }
     hold_until_answered(parts, &mut mark, &queue);
     let call = transaction_call(parts, &queue, watched.as_ref());
+    let observers = Observers::of(parts, queue.iter().map(|queued| queued.command));
     Exec {
         mark,
         queue,
         watched,
         call,
         may_write,
+        observers,
     }
     .start(parts);
 }
@@ -149,8 +151,7 @@ impl Exec {
             && watches.is_empty()
             && shard::begins_in_first_shard(commands.iter().map(Vec::as_slice))
         {
-            let target = Target::FirstShard;
-            return exec_elsewhere(parts, self.mark, &self.call, self.queue, target, None);
+            return self.run_elsewhere(parts, Target::FirstShard, None);
         }
         let Some(slots) = slots.filter(|_| !parts.connection.is_cluster()) else {
             return self.run_here(parts);
@@ -176,6 +177,13 @@ impl Exec {
             }
             Locality::Here | Locality::Spread => return self.run_here(parts),
         };
+        self.run_elsewhere(parts, target, exchange);
+    }
+
+    fn run_elsewhere(self, parts: &mut Parts, target: Target, exchange: Option<Exchange>) {
+        if let Some(observers) = self.observers {
+            observers.note_unknown(parts);
+        }
         exec_elsewhere(parts, self.mark, &self.call, self.queue, target, exchange);
     }
 
@@ -184,9 +192,11 @@ impl Exec {
             mark,
             queue,
             watched,
-            call,
+            mut call,
             may_write: writes,
+            observers,
         } = self;
+        let observers = observers.and_then(|own| own.ask(parts, &mut call));
         audit_queue(&parts.connection, &queue);
         let absent = watched.filter(WatchedKeys::has_absent);
         // Only trials limit the number of scripts that run on a view.
@@ -194,7 +204,7 @@ impl Exec {
             && queue
                 .iter()
                 .any(|queued| queued.command.has(Flag::MayWrite));
-        if is_simple(&queue) && absent.is_none() && !needs_trial {
+        if is_simple(&queue) && absent.is_none() && !needs_trial && observers.is_none() {
             return if writes {
                 hand_to_log(parts, mark, call);
             } else {
@@ -202,6 +212,7 @@ impl Exec {
             };
         }
         let context = Arc::clone(&parts.context);
+        let observed = observers.map(|own| (own, Arc::clone(&call)));
         let work = async move {
             if let Some(watched) = absent {
                 return watched.propose(Arc::unwrap_or_clone(call)).await;
@@ -212,7 +223,10 @@ impl Exec {
                 context.execute(&call).await
             }
         };
-        parts.alone(mark, work, move |parts, result| {
+        parts.alone(mark, work, move |parts, mut result| {
+            if let Some((observers, call)) = observed {
+                observers.take(parts, &call, &mut result);
+            }
             finish_transaction(parts, mark, queue, result, Parts::executed);
         });
     }

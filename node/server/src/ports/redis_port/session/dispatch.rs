@@ -100,9 +100,10 @@ pub(super) fn start(
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
     if parts.connection.is_cluster()
-        && let Some(moved) = given_away::redirection(parts, incoming)
+        && let Some(failure) = given_away::redirection(parts, incoming)
+            .or_else(|| given_away::outdated_listing(parts, incoming))
     {
-        return obstacles::meet(runners, parts, incoming, Obstacle::Refused(moved));
+        return obstacles::meet(runners, parts, incoming, Obstacle::Refused(failure));
     }
     // Only a batch decides by the next command. Other turns are taken when the command starts.
     if has_shards {

@@ -9,6 +9,7 @@ use kelp_redis::table::Flag;
 
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::node::cluster::describe::known_address_of;
+use crate::ports::redis_port::node::cluster::division::{is_listing, listed_slots};
 use crate::ports::redis_port::run::incoming::Incoming;
 use crate::ports::redis_port::run::parts::Parts;
 
@@ -43,4 +44,20 @@ pub(super) fn redirection(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Opt
     connection.redirected_slot = Some(slot);
     let address = known_address_of(&parts.context, slot)?;
     Some(Failure::new(format!("MOVED {slot} {address}")))
+}
+
+/// The error for a script without keys, or a queued listing, whose client may have an older division
+/// of the slots. Other listings check that when they run.
+pub(super) fn outdated_listing(parts: &Parts, incoming: &Incoming<'_, '_>) -> Option<Failure> {
+    let (command, connection) = (incoming.command, &parts.connection);
+    let may_list = if command.runs_script() {
+        incoming
+            .arguments
+            .sent
+            .get(2)
+            .is_some_and(|count| count == b"0")
+    } else {
+        connection.transaction.is_open() && is_listing(command)
+    };
+    may_list.then(|| listed_slots(&parts.context, &connection.client).err())?
 }

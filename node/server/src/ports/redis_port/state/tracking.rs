@@ -232,6 +232,10 @@ impl Tracking {
 }
 
 impl Options {
+    pub(crate) fn redirect(&self) -> u64 {
+        self.redirect
+    }
+
     pub(crate) fn prefixes(&self) -> &BTreeSet<Bytes> {
         &self.prefixes
     }

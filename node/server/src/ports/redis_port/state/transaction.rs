@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_redis::arguments::is;
 use kelp_redis::command::Command;
-use kelp_redis::route::{ClientCommand, NodeCommand, Route};
+use kelp_redis::route::{
+    AclCommand, ClientCommand, ClusterCommand, ConnectionCommand, NodeCommand, Route, ServerCommand,
+};
 use kelp_seams::mutant;
 
 use super::WatchedKeys;
@@ -39,6 +41,9 @@ struct Open {
     /// The database of the last queued SELECT.
     selected: Option<u8>,
     has_broadcast: bool,
+    /// The first queued command of the node that no write may follow, and that no read may follow.
+    before_writes: Option<&'static Command>,
+    before_reads: Option<&'static Command>,
     has_failed: bool,
     /// The refusal that EXEC reports.
     cause: Option<Box<Failure>>,
@@ -108,7 +113,32 @@ impl Transaction {
             queued.command.route,
             Route::Node(NodeCommand::Client(ClientCommand::Tracking))
         ) && queued.arguments.iter().any(|word| is(word, "bcast"));
+        if let Route::Node(node) = queued.command.route {
+            if concerns_writes(node) {
+                open.before_writes.get_or_insert(queued.command);
+            }
+            if concerns_all(node) {
+                open.before_reads.get_or_insert(queued.command);
+            }
+        }
         open.queue.push(queued);
+    }
+
+    /// Refuses to queue a data command behind one of the node, if their order makes a difference.
+    pub(crate) fn check_order(&self, command: &Command) -> Result<()> {
+        let earlier = self.open.as_ref().and_then(|open| {
+            let before_writes = open.before_writes.filter(|_| command.may_write());
+            open.before_reads.or(before_writes)
+        });
+        let Some(earlier) = earlier.filter(|_| !matches!(command.route, Route::Node(_))) else {
+            return Ok(());
+        };
+        let [earlier, later] =
+            [earlier.name, command.name].map(|name| name.replace('|', " ").to_uppercase());
+        Err(Failure::new(format!(
+            "ERR in a transaction, {earlier} runs after the data commands, so {later} cannot follow it; \
+             send {earlier} before MULTI, or queue it last"
+        )))
     }
 
     /// Records that a command was refused.
@@ -203,6 +233,29 @@ impl Queued {
     pub(crate) fn is_of_node(&self) -> bool {
         matches!(self.command.route, Route::Node(_))
     }
+}
+
+/// Whether the command shows the effects of writes, or changes what they do.
+fn concerns_writes(command: NodeCommand) -> bool {
+    use ClusterCommand::{CountKeysInSlot, GetKeysInSlot, SlotStatistics};
+    use ServerCommand::{ConfigSet, Info, MemoryStatistics};
+    matches!(
+        command,
+        NodeCommand::Cluster(CountKeysInSlot | GetKeysInSlot | SlotStatistics)
+            | NodeCommand::Range
+            | NodeCommand::Server(ConfigSet | Info | MemoryStatistics)
+            | NodeCommand::Subscribe(_)
+    )
+}
+
+/// Whether the command changes the rights, the replies or the statistics of any later one.
+fn concerns_all(command: NodeCommand) -> bool {
+    matches!(
+        command,
+        NodeCommand::Acl(AclCommand::DeleteUser | AclCommand::SetUser)
+            | NodeCommand::Connection(ConnectionCommand::Auth | ConnectionCommand::Hello)
+            | NodeCommand::Server(ServerCommand::ConfigResetStatistics)
+    )
 }
 
 #[cfg(test)]

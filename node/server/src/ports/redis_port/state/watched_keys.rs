@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_raft::access::Credential;
 use kelp_raft::{Revision, StateError, StateView};
-use kelp_redis::{Reply, Watch};
+use kelp_redis::{Reply, Request, Watch};
 use kelp_seams::mutant;
+use kelp_wire::RespVersion;
 
 use crate::base::lock::lock;
+use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::answer::lane_failure;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::watches::Key;
 use crate::ports::relay::Exchange;
@@ -81,15 +85,41 @@ impl WatchedKeys {
         Some(key)
     }
 
-    /// Reads the revisions of added keys. It may block.
-    pub(crate) fn read(view: &StateView, keys: Vec<Key>) -> Result<Vec<(Key, Seen)>, StateError> {
-        let (read_at, mut view) = (view.revision()?, view.redis(0)?);
-        let seen = keys.into_iter().map(|key| {
-            let found = view.head(key.0, &key.1)?;
-            let revision = found.map_or(0, |value| value.revision);
-            Ok((key, Seen { revision, read_at }))
-        });
-        seen.collect()
+    /// Reads the revisions of added keys, which are of one database. Those that have expired are
+    /// removed first, or their removal would count as a change.
+    pub(crate) async fn read(
+        context: &RedisContext,
+        view: StateView,
+        keys: Vec<Key>,
+    ) -> Result<Vec<(Key, Seen)>> {
+        let read = move || {
+            let (mut redis, mut expired) = (view.redis(0)?, Vec::new());
+            for (database, key) in &keys {
+                if redis.awaits_expiry(*database, key)? {
+                    expired.push(key.clone());
+                }
+            }
+            Ok((read_revisions(&view, keys)?, expired))
+        };
+        let (seen, expired) = context.on_disk(read).await?;
+        let Some(((database, _), _)) = seen.first().filter(|_| !expired.is_empty()) else {
+            return Ok(seen);
+        };
+        // In the log, a lookup removes what has expired.
+        let lookup = [vec!["exists".into()], expired].concat();
+        let call = Call {
+            database: *database,
+            request: Request::command(lookup, RespVersion::V2),
+            credential: Credential::Node,
+            number: None,
+        };
+        let late = |_| lane_failure(LaneRefusal::LateRead, &context.port);
+        context.propose(&call).await.map_err(late)?;
+        let (view, keys) = (
+            context.view().await?,
+            seen.into_iter().map(|(key, _)| key).collect(),
+        );
+        context.on_disk(move || read_revisions(&view, keys)).await
     }
 
     /// Forgets the keys that have left this shard before WATCH could read them.
@@ -190,4 +220,15 @@ impl Drop for WatchedKeys {
             lock(&self.context.registry().watches).remove(key);
         }
     }
+}
+
+/// It may block.
+fn read_revisions(view: &StateView, keys: Vec<Key>) -> Result<Vec<(Key, Seen)>, StateError> {
+    let (read_at, mut view) = (view.revision()?, view.redis(0)?);
+    let seen = keys.into_iter().map(|key| {
+        let found = view.head(key.0, &key.1)?;
+        let revision = found.map_or(0, |value| value.revision);
+        Ok((key, Seen { revision, read_at }))
+    });
+    seen.collect()
 }

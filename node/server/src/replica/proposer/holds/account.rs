@@ -19,12 +19,24 @@ pub(super) struct Credit {
     pub(super) group_bytes: u64,
 }
 
+/// What a write pays. The part for its unbounded commands is known only when it is admitted.
+#[derive(Clone, Copy)]
+pub(super) struct Price {
+    pub(super) bytes: u64,
+    /// The commands that can store any amount.
+    pub(super) unbounded_count: u64,
+}
+
 #[derive(Default)]
 pub(super) struct Account {
     /// `None`: writes are not paced.
     pub(super) credit: Option<Credit>,
     /// The total of all payments.
     paid_bytes: u64,
+    /// That total after the last payment for an unbounded command.
+    pub(super) unbounded_total: u64,
+    /// The most that a request has recently stored beyond its size. Apply raises it.
+    pub(super) surplus_bytes: Arc<AtomicU64>,
     pub(super) signals: Arc<Signals>,
 }
 
@@ -54,26 +66,39 @@ impl Account {
         self.signals.is_short.store(false, Ordering::SeqCst);
     }
 
-    pub(super) fn price_of(&self, effects: &Effects) -> u64 {
-        effects.price(self.credit.map_or(0, |credit| credit.unbounded_bytes))
+    /// The credit, with the price that the latest results call for.
+    pub(super) fn current_credit(&self) -> Option<Credit> {
+        let mut credit = self.credit?;
+        let surplus_bytes = self.surplus_bytes.load(Ordering::Relaxed);
+        credit.unbounded_bytes = credit.unbounded_bytes.max(surplus_bytes);
+        Some(credit)
     }
 
     /// Any credit is enough once all earlier writes are applied, so a large one does not wait for ever.
-    pub(super) fn pay(&mut self, price: u64) -> Option<Payment> {
-        let Some(credit) = self.credit else {
+    pub(super) fn pay(&mut self, parts: Price) -> Option<Payment> {
+        let Some(credit) = self.current_credit() else {
             return Some(Payment::default());
         };
         if self.signals.is_short.load(Ordering::SeqCst) {
             return None;
         }
-        let used = self.paid_bytes - credit.applied_bytes;
+        let (price, used) = (parts.total(credit), self.paid_bytes - credit.applied_bytes);
         if credit.bytes == 0 || (used > 0 && used + price > credit.bytes) {
             self.signals.is_short.store(true, Ordering::SeqCst);
             self.signals.changed.notify_one();
             return None;
         }
         self.paid_bytes += price;
+        if parts.unbounded_count > 0 {
+            self.unbounded_total = self.paid_bytes;
+        }
         Some(Payment(Some((Arc::clone(&self.signals), price))))
+    }
+}
+
+impl Price {
+    fn total(self, credit: Credit) -> u64 {
+        self.bytes + self.unbounded_count * credit.unbounded_bytes
     }
 }
 
@@ -110,6 +135,6 @@ impl GroupPrice {
 
     /// Whether the group must end, because it is admitted as a whole.
     pub(crate) fn is_at_limit(&self) -> bool {
-        self.effects.price(self.credit.unbounded_bytes) >= self.credit.group_bytes
+        self.effects.price().total(self.credit) >= self.credit.group_bytes
     }
 }

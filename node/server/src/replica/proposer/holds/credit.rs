@@ -5,11 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kelp_raft::{COSTS_FEATURES, EXACT_FEATURES};
+use kelp_redis::HELD_BYTES_MAX;
 use kelp_seams::Monotonic;
 
 use super::Holds;
 use super::account::{Credit, Signals};
 use super::ledger::Ledger;
+use super::unknowns::{Results, Totals, Unread};
 use crate::base::lock::lock;
 use crate::replica::Replica;
 
@@ -33,7 +35,7 @@ const WINDOWS_DIVISOR: u64 = 16;
 const GROUP_DIVISOR: u64 = 4;
 
 /// A command that can store any amount pays this fraction of the limit, up to [`UNBOUNDED_BYTES_MAX`].
-/// docs/redis/memory.md promises the bound for results up to that size.
+/// It pays more after a larger result, and while no result is known.
 const UNBOUNDED_DIVISOR: u64 = 1_024;
 const UNBOUNDED_BYTES_MAX: u64 = 64 << 10;
 
@@ -48,6 +50,8 @@ pub(crate) struct Pacer {
     ledger: Ledger,
     signals: Arc<Signals>,
     evictions: Evictions,
+    results: Results,
+    unread: Unread,
     credit: Option<Credit>,
 }
 
@@ -57,6 +61,8 @@ impl Pacer {
             ledger: Ledger::default(),
             signals: Arc::clone(&lock(&holds.state).account.signals),
             evictions: Evictions::default(),
+            results: Results::default(),
+            unread: Unread::default(),
             credit: None,
         }
     }
@@ -65,7 +71,29 @@ impl Pacer {
         // Before the estimate, which then includes at least these writes.
         let applied_bytes = self.applied_bytes(replica);
         self.credit = self.credit_of(replica, applied_bytes);
+        if let Some(credit) = self.credit {
+            self.credit = Some(self.with_price_of_results(replica, credit));
+        }
         replica.proposer.holds.grant(self.credit);
+    }
+
+    /// Lets only one command that can store any amount be in flight, until its result is known.
+    fn with_price_of_results(&mut self, replica: &Replica, mut credit: Credit) -> Credit {
+        let (now, surplus_bytes) = (
+            replica.clock.monotonic(),
+            replica.raft.counts().surplus_bytes(),
+        );
+        self.results.age(surplus_bytes, now);
+        let account = &mut lock(&replica.proposer.holds.state).account;
+        account.surplus_bytes = Arc::clone(surplus_bytes);
+        if !self
+            .results
+            .are_known(account.unbounded_total, credit.applied_bytes, now)
+        {
+            let most = (credit.bytes / 2 + 1).max(credit.group_bytes);
+            credit.unbounded_bytes = most.min(HELD_BYTES_MAX as u64);
+        }
+        credit
     }
 
     /// Renews the credit if writes wait for it and earlier ones were applied.
@@ -126,6 +154,18 @@ impl Pacer {
         let mut bytes = estimate
             .bytes
             .saturating_sub(replica.proposer.holds.exempt_bytes());
+        let total = raft.counts().totals().evicted_keys;
+        let key_count: u64 = estimate.databases.iter().map(|own| own.keys).sum();
+        let key_bytes = bytes / key_count.max(1);
+        if let Some(walk) = estimate.awaited_walk.filter(|_| !estimate.is_complete) {
+            // The data may be at the limit already.
+            let totals = Totals {
+                applied_bytes,
+                written_bytes: raft.write_volume().bytes,
+                evicted_count: total,
+            };
+            bytes = bytes.max(limit.saturating_add(self.unread.growth(walk, totals, key_bytes)));
+        }
         if settings.is_full {
             // The writes must reach apply to be refused. But OOM may end before they do.
             if bytes.saturating_sub(limit) > limit / REFUSED_EXCESS_DIVISOR {
@@ -133,13 +173,11 @@ impl Pacer {
             }
             bytes = bytes.min(limit - 1);
         }
-        let total = raft.counts().totals().evicted_keys;
         let evicted_count = self.evictions.take(total, replica.clock.monotonic());
-        let key_count: u64 = estimate.databases.iter().map(|own| own.keys).sum();
         let cache = Cache {
             limit,
             bytes,
-            evicted_bytes: evicted_count.saturating_mul(bytes / key_count.max(1)),
+            evicted_bytes: evicted_count.saturating_mul(key_bytes),
             member_count: raft.status().members.len().max(1) as u64,
         };
         Some(cache.credit(applied_bytes))

@@ -10,6 +10,8 @@ use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::Flag;
 use kelp_redis::{Request, staged_targets};
 
+use super::account::Price;
+
 /// What the row of an element has besides its collection's key and the bytes of the command.
 const ROW_BYTES: usize = 16;
 
@@ -35,9 +37,11 @@ impl Effects {
         effects
     }
 
-    /// The credit that the commands take, if each that can store any amount pays `unbounded_bytes`.
-    pub(super) fn price(&self, unbounded_bytes: u64) -> u64 {
-        self.command_bytes + self.row_bytes + self.unbounded_count * unbounded_bytes
+    pub(super) fn price(&self) -> Price {
+        Price {
+            bytes: self.command_bytes + self.row_bytes,
+            unbounded_count: self.unbounded_count,
+        }
     }
 
     pub(super) fn add_commands(&mut self, commands: &[u8]) {

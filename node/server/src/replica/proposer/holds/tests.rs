@@ -291,3 +291,19 @@ fn each_eviction_gives_credit_once_and_not_at_each_check() {
         .map(|(total, millis)| evictions.take(total, Monotonic::from_nanos(millis * 1_000_000)));
     assert_eq!(taken, [5, 0, 4, 0, 1]);
 }
+
+#[test]
+fn a_large_result_raises_the_price_of_waiting_commands_at_once() {
+    let (holds, mut waits) = (Holds::default(), [None, None]);
+    grant(&holds, 0);
+    for wait in &mut waits {
+        assert!(!admit(&holds, "copy a b", wait));
+    }
+    let surplus_bytes = Arc::clone(&lock(&holds.state).account.surplus_bytes);
+    surplus_bytes.store(6_000, Ordering::Relaxed);
+    grant(&holds, 10_000);
+    assert_eq!(
+        waits.each_mut().map(|wait| admit(&holds, "copy a b", wait)),
+        [true, false]
+    );
+}

@@ -14,7 +14,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::{MIGRATION_FEATURES, NodeId};
+use kelp_redis::Request;
+use kelp_redis::cluster::slot_of;
+use kelp_redis::command::Command;
+use kelp_redis::route::{DirectCommand, Route};
 use kelp_seams::mutant;
 use tokio::time::{Instant, sleep};
 
@@ -138,6 +142,43 @@ pub(crate) fn listed_slots(context: &RedisContext, client: &Client) -> Result<Ra
         return Err(OUTDATED);
     }
     Ok(own_slots(context))
+}
+
+/// Whether the command is KEYS, SCAN or DBSIZE.
+pub(crate) fn is_listing(command: &Command) -> bool {
+    use DirectCommand::{DatabaseSize, Keys, Scan};
+    matches!(command.route, Route::Direct(DatabaseSize | Keys | Scan))
+}
+
+/// The [`Request::listed_slots`] of a script or transaction. With a key, they are those of the node to
+/// which Redis Cluster would have sent it.
+pub(crate) fn slots_of_request(context: &RedisContext, request: &Request) -> Option<Range<u16>> {
+    let commands = || {
+        let all = request.commands.iter();
+        all.filter_map(|words| Some((Command::resolve(words).ok()?, words)))
+    };
+    let may_list = |command: &Command| {
+        command.runs_script() || (request.is_transaction && is_listing(command))
+    };
+    if !commands().any(|(command, _)| may_list(command))
+        || context.replica().raft.features() < MIGRATION_FEATURES
+    {
+        return None;
+    }
+    let slot =
+        commands().find_map(|(command, words)| Some(slot_of(command.keys_of(words).first()?)));
+    let state = lock(&context.registry().topology.division.state).clone();
+    let slots = match slot {
+        Some(slot) if !state.own.contains(&slot) => {
+            let mut all = slot_owners(context).map(|(.., slots)| slots);
+            all.find(|slots| slots.contains(&slot)).unwrap_or_default()
+        }
+        None if state.disputed_since.is_some() => 0..0,
+        _ => state.own,
+    };
+    let [start, end] =
+        [slots.start, slots.end].map(|slot| u16::try_from(slot).expect("slots have 14 bits"));
+    Some(start..end)
 }
 
 /// The slots whose notifications this node sends; `None` if the client may miss some.
