@@ -90,7 +90,7 @@ pub use kelp_state::{
 };
 pub use kelp_state::{
     CLOCK_FEATURES, COSTS_FEATURES, Divergence, EPOCH_FEATURES, EXACT_FEATURES, Epoch, Lineage,
-    MIGRATION_FEATURES, PARTS_FEATURES, Position, RELAY_FEATURES, Relation,
+    MIGRATION_FEATURES, PARTS_FEATURES, Position, RAISED_BASE_MAX, RELAY_FEATURES, Relation,
 };
 pub use kelp_state::{
     CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,

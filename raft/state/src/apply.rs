@@ -44,7 +44,7 @@ use crate::shard::{AppliedRule, ShardState, SlotRule};
 use crate::state::{
     AppliedRecord, ChainRecord, EpochRow, Limits, MembershipRecord, MetaKey, NodeProgress,
     RECORD_HEAD_BYTES, StateError, StateView, decode_revision_base, encode_newest_node,
-    load_settings,
+    encode_revision_base, load_settings,
 };
 pub use applied::{AppliedEntry, AppliedSubBatch, HashRange};
 use chain::ChainHasher;
@@ -296,6 +296,7 @@ impl EntryApplier {
                 features: self.features,
                 hash_range: None,
                 new_epoch: None,
+                raised_base: None,
             };
             outcomes.reserve(entry.sub_batches.len());
             sub_batches.reserve(entry.sub_batches.len());
@@ -321,18 +322,15 @@ impl EntryApplier {
             self.applied = Some(execution.applied);
             self.features = execution.features;
             self.sessions = execution.sessions;
+            let raised_base = execution.raised_base;
             if let Some(random) = execution.new_epoch {
                 self.begin_epoch(before, random, batch);
             }
+            self.store_revision_base(raised_base, batch);
             self.sessions.store(batch);
         }
         // Written last, because the hash covers all replies.
-        self.chain = hasher.finish();
-        let chain = ChainRecord {
-            index,
-            hash: self.chain,
-        };
-        batch.put(MetaKey::Chain.to_bytes(), chain.encode());
+        self.store_chain(index, hasher.finish(), batch);
         let term = Term::new(position.term.term);
         let outcome = EntryOutcome {
             index,
@@ -347,6 +345,19 @@ impl EntryApplier {
             operation_count: batch.len(),
             hash_range,
         })
+    }
+
+    fn store_revision_base(&mut self, raised: Option<Revision>, batch: &mut IndexedBatch) {
+        if let Some(base) = raised {
+            self.revision_base = base;
+            batch.put(MetaKey::RevisionBase.to_bytes(), encode_revision_base(base));
+        }
+    }
+
+    fn store_chain(&mut self, index: LogIndex, hash: ChainHash, batch: &mut IndexedBatch) {
+        self.chain = hash;
+        let record = ChainRecord { index, hash };
+        batch.put(MetaKey::Chain.to_bytes(), record.encode());
     }
 
     /// Stores the membership and the highest node id, so that ids are never reused.

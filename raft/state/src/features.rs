@@ -29,11 +29,12 @@
 //! | 20 | the changes of RESTORE and ZSCAN that `docs/formats/redis.md` lists for it |
 //! | 21 | the peer message `clock`; sent to any peer that supports it |
 //! | 22, 23 | the changes that `docs/formats/redis.md` and `docs/formats/access.md` list for them |
+//! | 23 | the opcode `raise_revision_base` (`docs/formats/entry.md`) |
 
 use kelp_storage::SstableFormat;
 
 use crate::model::{
-    COMMAND_BYTES_MAX, CommandOpcode, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
+    COMMAND_BYTES_MAX, CommandOpcode, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX, Revision,
     VALUE_BYTES_MAX,
 };
 use crate::state::INDEXED_HEAD_BYTES;
@@ -96,6 +97,7 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         CommandOpcode::SHARD => SHARD_FEATURES,
         CommandOpcode::BEGIN_EPOCH => EPOCH_FEATURES,
         CommandOpcode::CANCEL => RELAY_FEATURES,
+        CommandOpcode::RAISE_REVISION_BASE => MIGRATION_FEATURES,
         _ => FIRST,
     }
 }
@@ -154,6 +156,10 @@ pub const EXACT_FEATURES: u32 = kelp_redis::EXACT_FEATURES;
 
 /// The feature version that adds the commands, rules and payloads of Redis 8.8 and Valkey 9.1.
 pub const MIGRATION_FEATURES: u32 = kelp_redis::MIGRATION_FEATURES;
+
+/// The highest base that `raise_revision_base` sets. It leaves 15 restores below 2^53, where
+/// JavaScript starts to round.
+pub const RAISED_BASE_MAX: Revision = Revision::new(1 << 52);
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

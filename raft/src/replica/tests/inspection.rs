@@ -111,3 +111,30 @@ async fn an_archive_gets_at_least_one_entry_or_nothing() {
     let archived = raft.entries_after(revision, 0).unwrap().unwrap();
     assert_eq!(archived.entries.len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_breaks_off_at_a_raise_of_the_revisions_and_continues_after_it() {
+    let (mut options, version) = (ClusterOptions::new(1), crate::MIGRATION_FEATURES);
+    options.features.newest = version;
+    let mut cluster = Cluster::settled(options).await;
+    let raft = cluster.raft(FIRST).clone();
+    let revision = || raft.state().view().revision().unwrap();
+    let mut before = Vec::new();
+    for _ in 0..3 {
+        let raise = cluster.sub_batch(&[crate::Operation::RaiseFeatures { version }]);
+        cluster.submit(&raise).await;
+        before.push(revision());
+    }
+    // It is only one entry ahead, and keeps the revisions aligned.
+    let base = crate::Revision::new(revision().get() + 1 + ENTRY_REVISIONS);
+    let raise = cluster.sub_batch(&[crate::Operation::RaiseRevisionBase { base }]);
+    cluster.submit(&raise).await;
+    let after = revision();
+    cluster.put("key", "value").await;
+    for revision in before {
+        let read = raft.entries_after(revision, usize::MAX);
+        assert!(matches!(read, Err(ArchiveError::Discarded(_))), "{read:?}");
+    }
+    let archived = raft.entries_after(after, usize::MAX).unwrap().unwrap();
+    assert_eq!(archived.through(), revision());
+}

@@ -36,6 +36,7 @@ fn names_keys(operation: &OperationRef<'_>) -> bool {
         | OperationRef::SetUnixOffset { .. }
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
+        | OperationRef::RaiseRevisionBase { .. }
         | OperationRef::BeginEpoch { .. }
         | OperationRef::Cancel { .. }
         | OperationRef::NoteMachine { .. } => false,
@@ -96,6 +97,7 @@ pub fn check_operation(
         | OperationRef::SetUnixOffset { .. }
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
+        | OperationRef::RaiseRevisionBase { .. }
         | OperationRef::BeginEpoch { .. }
         | OperationRef::Cancel { .. }
         | OperationRef::NoteMachine { .. } => Ok(()),

@@ -78,6 +78,8 @@ pub(super) struct Execution<'a> {
     pub(super) hash_range: Option<HashRange>,
     /// The random bytes of the epoch that begins with the entry.
     pub(super) new_epoch: Option<[u8; 16]>,
+    /// The revision base of the later entries, if this one raises it.
+    pub(super) raised_base: Option<Revision>,
     /// The length of the batch before this entry's commands.
     pub(super) batch_start: usize,
     pub(super) redis: redis::RedisExecution,
@@ -257,6 +259,7 @@ impl Execution<'_> {
             OperationRef::SlotRule { change } => Ok(self.change_slot_rule(change)),
             OperationRef::Shard { command } => self.shard(command),
             OperationRef::NoteMachine { clock } => Ok(self.note_machine(node, clock)),
+            OperationRef::RaiseRevisionBase { base } => Ok(self.raise_revision_base(base)),
             OperationRef::BeginEpoch { random } => Ok(self.begin_epoch(random)),
         };
         match reply {
@@ -395,6 +398,7 @@ impl Execution<'_> {
             | OperationRef::SetUnixOffset { .. }
             | OperationRef::SlotRule { .. }
             | OperationRef::Shard { .. }
+            | OperationRef::RaiseRevisionBase { .. }
             | OperationRef::BeginEpoch { .. }
             | OperationRef::Cancel { .. }
             | OperationRef::NoteMachine { .. } => None,

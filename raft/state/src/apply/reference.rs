@@ -47,6 +47,8 @@ pub struct ReferenceModel {
     sessions: BTreeMap<SessionId, Session>,
     access: AccessTable,
     slots: AppliedRule,
+    /// The highest revision base that a command has set.
+    raised_base: u64,
 }
 
 /// Database, key and new value; `None` if the key was removed.
@@ -169,6 +171,11 @@ impl ReferenceModel {
         };
         self.nodes.insert(id.node, progress);
         SubBatchOutcome::Executed(executed)
+    }
+
+    /// What commands have added to the revisions of the next entry.
+    pub fn raised_base(&self) -> u64 {
+        self.raised_base
     }
 
     /// The user keys, revisions and values of `database` in order.
@@ -314,6 +321,7 @@ impl ReferenceModel {
                 self.features = self.features.max(version);
                 CommandReply::done(revision)
             }
+            OperationRef::RaiseRevisionBase { base } => self.raise_base(base.get(), revision),
             OperationRef::SetUnixOffset { millis } => {
                 self.unix_offset = millis;
                 CommandReply::done(revision)
@@ -340,6 +348,19 @@ impl ReferenceModel {
             | OperationRef::NoteMachine { .. } => CommandReply::done(revision),
             operation => self.change(database, &operation, revision),
         }
+    }
+
+    fn raise_base(&mut self, base: u64, revision: Revision) -> CommandReply {
+        if self.features < 23 {
+            return CommandReply::of(ReplyStatus::UnknownOpcode);
+        }
+        if base > revision.get().max(1 << 52) {
+            return CommandReply::of(ReplyStatus::OutOfRange);
+        }
+        if base > revision.get() {
+            self.raised_base = self.raised_base.max(base);
+        }
+        CommandReply::done(revision)
     }
 
     fn close_session(&mut self, id: SessionId, user: UserId, revision: Revision) -> CommandReply {

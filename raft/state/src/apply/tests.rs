@@ -19,6 +19,7 @@ mod redis;
 mod redis_log;
 mod renewals;
 mod replica;
+mod revision_base;
 mod segments;
 mod sessions;
 mod shards;

@@ -15,7 +15,7 @@ use super::command::{Command, CommandOpcode, CommandRef};
 use super::condition::{self, Condition};
 use super::deadline::Deadline;
 use super::expiry::Expiry;
-use super::ids::SessionId;
+use super::ids::{Revision, SessionId};
 use super::machine_clock::MachineClock;
 use super::transaction::Transaction;
 use crate::shard::RuleChange;
@@ -172,6 +172,11 @@ pub enum Operation {
         /// An encoded `ShardCommand`.
         command: Bytes,
     },
+    /// Makes the revisions of all later entries higher than `base`.
+    RaiseRevisionBase {
+        /// It has no effect unless it is higher than the command's own revision.
+        base: Revision,
+    },
     /// Begins an [`Epoch`](crate::Epoch) with this entry.
     BeginEpoch {
         /// Random bytes.
@@ -254,6 +259,7 @@ impl Operation {
             Self::SlotRule { change } => OperationRef::SlotRule { change: *change },
             Self::Shard { command } => OperationRef::Shard { command },
             Self::Cancel { slot } => OperationRef::Cancel { slot: *slot },
+            Self::RaiseRevisionBase { base } => OperationRef::RaiseRevisionBase { base: *base },
             Self::BeginEpoch { random } => OperationRef::BeginEpoch { random: *random },
         }
     }
@@ -343,6 +349,7 @@ impl Operation {
             OperationRef::NoteMachine { clock } => Self::NoteMachine { clock },
             OperationRef::SlotRule { change } => Self::SlotRule { change },
             OperationRef::Cancel { slot } => Self::Cancel { slot },
+            OperationRef::RaiseRevisionBase { base } => Self::RaiseRevisionBase { base },
             OperationRef::BeginEpoch { random } => Self::BeginEpoch { random },
             OperationRef::Shard { command } => Self::Shard {
                 command: shared(body, command),

@@ -287,7 +287,7 @@ pub(crate) fn decode_machine(bytes: &[u8]) -> Result<MachineClock, DecodeError> 
     decode(bytes, "machine clock", MachineClock::read)
 }
 
-/// Encodes the base that is added to every revision. Restore and recovery write it.
+/// Encodes the base that is added to every revision. Restore, recovery and an import write it.
 pub fn encode_revision_base(base: Revision) -> Bytes {
     let mut out = start(8);
     out.put_u64(base.get());

@@ -184,6 +184,7 @@ pub(in crate::apply) fn needs_user(opcode: CommandOpcode) -> bool {
             | CommandOpcode::ANNOUNCE
             | CommandOpcode::SET_UNIX_OFFSET
             | CommandOpcode::NOTE_MACHINE
+            | CommandOpcode::RAISE_REVISION_BASE
             | CommandOpcode::BEGIN_EPOCH
             | CommandOpcode::SLOT_RULE
             | CommandOpcode::SHARD

@@ -5,7 +5,8 @@ use kelp_storage::DatabaseId;
 
 use super::Execution;
 use crate::apply::HashRange;
-use crate::model::{CommandReply, MachineClock, NodeId, ReplyStatus};
+use crate::features::RAISED_BASE_MAX;
+use crate::model::{CommandReply, MachineClock, NodeId, ReplyStatus, Revision};
 use crate::state::{
     HashPass, MetaKey, StateError, StateKey, decode_directory, encode_directory, encode_features,
     encode_machine,
@@ -56,6 +57,20 @@ impl Execution<'_> {
     pub(super) fn note_machine(&mut self, node: NodeId, clock: MachineClock) -> CommandReply {
         let key = StateKey::MachineClock { node }.encode();
         self.batch.put(key, encode_machine(clock));
+        CommandReply::done(self.revision)
+    }
+
+    /// The applier stores the base after the entry, whose other commands keep their revisions.
+    ///
+    /// A new base is above all earlier revisions, as after a restore. So the log archive, which
+    /// computes indexes from revisions, cannot take one of them for another entry (ADR 96).
+    pub(super) fn raise_revision_base(&mut self, base: Revision) -> CommandReply {
+        if base > self.revision {
+            if base > RAISED_BASE_MAX {
+                return CommandReply::of(ReplyStatus::OutOfRange);
+            }
+            self.raised_base = self.raised_base.max(Some(base));
+        }
         CommandReply::done(self.revision)
     }
 

@@ -6,7 +6,7 @@ use crate::model::batch::BatchRef;
 use crate::model::condition::ConditionRef;
 use crate::model::deadline::Deadline;
 use crate::model::expiry::Expiry;
-use crate::model::ids::SessionId;
+use crate::model::ids::{Revision, SessionId};
 use crate::model::machine_clock::MachineClock;
 use crate::model::transaction::TransactionRef;
 use crate::shard::RuleChange;
@@ -141,6 +141,11 @@ pub enum OperationRef<'a> {
     Shard {
         /// An encoded `ShardCommand`.
         command: &'a [u8],
+    },
+    /// Makes the revisions of all later entries higher than `base`.
+    RaiseRevisionBase {
+        /// It has no effect unless it is higher than the command's own revision.
+        base: Revision,
     },
     /// Begins an [`Epoch`](crate::Epoch) with this entry.
     BeginEpoch {

@@ -11,7 +11,7 @@ use crate::model::command::{CommandHead, CommandOpcode, CommandRef};
 use crate::model::condition;
 use crate::model::deadline::Deadline;
 use crate::model::expiry::Expiry;
-use crate::model::ids::{SessionId, StampMillis};
+use crate::model::ids::{Revision, SessionId, StampMillis};
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::machine_clock::MachineClock;
 use crate::model::transaction::TransactionRef;
@@ -48,6 +48,7 @@ impl<'a> OperationRef<'a> {
             Self::SetUnixOffset { .. } => CommandOpcode::SET_UNIX_OFFSET,
             Self::NoteMachine { .. } => CommandOpcode::NOTE_MACHINE,
             Self::SlotRule { .. } => CommandOpcode::SLOT_RULE,
+            Self::RaiseRevisionBase { .. } => CommandOpcode::RAISE_REVISION_BASE,
             Self::BeginEpoch { .. } => CommandOpcode::BEGIN_EPOCH,
             Self::Cancel { .. } => CommandOpcode::CANCEL,
             Self::Shard { .. } => CommandOpcode::SHARD,
@@ -101,7 +102,9 @@ impl<'a> OperationRef<'a> {
             | Self::Access { command: body }
             | Self::Shard { command: body } => body.len(),
             Self::OpenSession => 0,
-            Self::CloseSession { .. } | Self::SetUnixOffset { .. } => size_of::<u64>(),
+            Self::CloseSession { .. }
+            | Self::SetUnixOffset { .. }
+            | Self::RaiseRevisionBase { .. } => size_of::<u64>(),
             Self::Announce { directory } => directory.as_bytes().len(),
             Self::NoteMachine { .. } => MachineClock::BYTES,
             Self::SlotRule { .. } => RuleChange::BYTES,
@@ -174,6 +177,7 @@ impl<'a> OperationRef<'a> {
             Self::SetUnixOffset { millis } => out.put_i64(*millis),
             Self::NoteMachine { clock } => clock.encode_into(out),
             Self::SlotRule { change } => change.encode_into(out),
+            Self::RaiseRevisionBase { base } => out.put_u64(base.get()),
             Self::BeginEpoch { random } => out.put_slice(random),
             Self::Cancel { slot } => out.put_u16(*slot),
         }
@@ -237,6 +241,9 @@ impl<'a> OperationRef<'a> {
             },
             CommandOpcode::ANNOUNCE => Self::Announce {
                 directory: DatabaseId::from_bytes(exactly(body)?),
+            },
+            CommandOpcode::RAISE_REVISION_BASE => Self::RaiseRevisionBase {
+                base: Revision::new(u64::from_be_bytes(exactly(body)?)),
             },
             CommandOpcode::BEGIN_EPOCH => Self::BeginEpoch {
                 random: exactly(body)?,
