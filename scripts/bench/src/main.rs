@@ -25,6 +25,7 @@ mod restart;
 mod scale;
 mod statistics;
 mod table;
+mod transfer;
 
 use std::path::PathBuf;
 
@@ -55,6 +56,8 @@ enum Benchmark {
     Restart(restart::Options),
     /// Measures speed, restart and join with little and with much data.
     Scale(scale::Options),
+    /// Times export and import of each format, also beside another program.
+    Transfer(transfer::Options),
 }
 
 fn main() -> Result<()> {
@@ -66,5 +69,6 @@ fn main() -> Result<()> {
         Benchmark::Redis(options) => redis::run(&kelp, &options),
         Benchmark::Restart(options) => restart::run(&kelp, &options),
         Benchmark::Scale(options) => scale::run(&kelp, &options),
+        Benchmark::Transfer(options) => transfer::run(&kelp, &options),
     }
 }

@@ -85,7 +85,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
 pub(crate) const BENCHMARKS: Scripts = Scripts {
     command: |name| match name {
         "etcd" | "redis" => format!("scripts/bench-{name}"),
-        "reconnect" | "restart" | "scale" => format!("scripts/bench/run {name}"),
+        "reconnect" | "restart" | "scale" | "transfer" => format!("scripts/bench/run {name}"),
         _ => format!("scripts/bench/{name}"),
     },
     scripts: &[
@@ -98,6 +98,7 @@ pub(crate) const BENCHMARKS: Scripts = Scripts {
         script("restart [OPTIONS]", "How soon a node with a long log serves after a kill"),
         script("scale [OPTIONS]", "Speed, restart and join with little and with much data"),
         script("storage [OPTIONS]", "The storage engine beside other engines"),
+        script("transfer [OPTIONS]", "Export and import of each format"),
     ],
 };
 
