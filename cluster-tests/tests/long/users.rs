@@ -141,7 +141,7 @@ fn each_command_works_with_its_role_and_names_a_missing_right() {
     for (line, allowed, refused, advice) in [
         ("import in.tsv", &write, &read, "'set' command"),
         (bench, &write, &read, "'set' command"),
-        ("export out.jsonl --deadlines", &read, &write, "all keys"),
+        ("export out.jsonl", &read, &write, "all keys"),
         ("scan --prefix a:", &write, &nobody, "'kelp.scan'"),
         (
             "watch --prefix a: --after 0 --count 1",

@@ -68,7 +68,7 @@ fn sync(address: &str, first: &str) -> (BufReader<TcpStream>, String) {
 }
 
 #[test]
-fn both_rdb_files_have_one_moment_and_need_the_right_to_back_up() {
+fn both_rdb_files_have_one_moment_and_sync_needs_the_right_to_back_up() {
     let kelp = program().with_long_timeout();
     let cluster = kelp.start_cluster(1);
     let node = cluster.node(1).unwrap();
@@ -108,5 +108,27 @@ fn both_rdb_files_have_one_moment_and_need_the_right_to_back_up() {
     let password = kelp.succeeds("user add app --role write -o raw");
     let (_, refusal) = sync(&resp, &format!("AUTH app {}", password.trim()));
     assert!(refusal.starts_with("-NOPERM"), "{refusal}");
-    kelp.check("export part.rdb --prefix a", 2, "takes no prefix");
+    kelp.check("export part.rdb --resume", 2, "is not resumed");
+}
+
+#[test]
+fn sync_sends_the_oldest_version_that_holds_the_data_or_refuses() {
+    let kelp = program().with_long_timeout();
+    let cluster = kelp.start_cluster(1);
+    let node = cluster.node(1).unwrap();
+    let (kelp, resp) = (kelp.with_endpoints(&node.client), node.resp.unwrap());
+    let long = format!("xadd events 1-1 body {}", "x".repeat(16_378));
+    for (command, header) in [
+        ("hset h f v", "REDIS0011"),
+        ("hexpire h 900 fields 1 f", "REDIS0012"),
+        (&long, "REDIS0014"),
+    ] {
+        kelp.succeeds(&format!("redis {command}"));
+        let mut sent = Vec::new();
+        sync(&resp, "PING").0.read_to_end(&mut sent).unwrap();
+        assert!(sent.starts_with(header.as_bytes()), "{header}");
+    }
+    kelp.succeeds("put a b --database 16");
+    let (_, refusal) = sync(&resp, "PING");
+    assert!(refusal.starts_with("-ERR a database from 16"), "{refusal}");
 }

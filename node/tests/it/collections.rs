@@ -1,5 +1,6 @@
 //! Redis commands and collections through the binary protocol.
 
+mod export;
 mod transfer;
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Writes output to a user-supplied path: a file, link, pipe or device.
 //!
 //! A regular file is replaced atomically: output goes to `FILE.part`, which is renamed when
-//! complete. Links, owner and mode are preserved. Output to a pipe, a device or an open descriptor
+//! complete. Links, owner and mode are preserved, and a new file is private. Output to a pipe, a device or an open descriptor
 //! (`/dev/stdout`, `>(program)`) is streamed.
 #![expect(
     clippy::disallowed_methods,
@@ -9,7 +9,7 @@
 )]
 
 use std::fs::{self, File, Metadata, OpenOptions};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Seek as _, SeekFrom, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,9 @@ use crate::system;
 
 /// The longest chain of symbolic links to follow, as in Linux.
 const LINKS_MAX: usize = 40;
+
+/// The mode of a new file. It has all values, as a data directory and a backup do.
+const PRIVATE: u32 = 0o600;
 
 /// The target of a path, after following links.
 #[derive(Debug, PartialEq, Eq)]
@@ -106,6 +109,8 @@ pub(crate) struct StagedFile {
     file: PathBuf,
     output: File,
     is_beside: bool,
+    /// What an earlier attempt has left in it.
+    resumed_bytes: u64,
 }
 
 impl StagedFile {
@@ -119,7 +124,7 @@ impl StagedFile {
     fn open(file: PathBuf, resumes: bool) -> io::Result<Self> {
         let part = Self::part_of(&file);
         let mut options = OpenOptions::new();
-        options.create(true);
+        options.create(true).mode(PRIVATE);
         if resumes {
             options.append(true);
         } else {
@@ -136,8 +141,12 @@ impl StagedFile {
             // overwrites in place to preserve the owner.
             drop(fchown(&output, Some(existing.uid()), Some(existing.gid())));
             output.set_permissions(PermissionsExt::from_mode(existing.mode()))?;
+        } else if output.metadata()?.mode() & 0o077 != 0 {
+            // An older part file keeps its mode. A file system without modes refuses the change.
+            drop(output.set_permissions(PermissionsExt::from_mode(PRIVATE)));
         }
         Ok(Self {
+            resumed_bytes: output.metadata()?.len(),
             part,
             file,
             output,
@@ -153,24 +162,33 @@ impl StagedFile {
         let output = options
             .write(true)
             .create_new(true)
-            .mode(0o600)
+            .mode(PRIVATE)
             .open(&part)?;
         Ok(Self {
             part,
             file,
             output,
             is_beside: false,
+            resumed_bytes: 0,
         })
     }
 
-    /// Keeps the staged file for resuming. One in the temp directory cannot be resumed: it is
-    /// removed, and false is returned.
-    pub(crate) fn keep(&self) -> bool {
-        if !self.is_beside {
-            // A leftover temporary file is harmless.
-            drop(fs::remove_file(&self.part));
-        }
+    /// Whether it is next to its target. One in the temp directory cannot be resumed.
+    pub(crate) fn is_beside(&self) -> bool {
         self.is_beside
+    }
+
+    /// Removes the staged file.
+    pub(crate) fn discard(&self) {
+        // A leftover is harmless.
+        drop(fs::remove_file(&self.part));
+    }
+
+    /// Removes what was written since it was opened.
+    pub(crate) fn rewind(&self) -> io::Result<()> {
+        self.output.set_len(self.resumed_bytes)?;
+        let start = SeekFrom::Start(self.resumed_bytes);
+        (&self.output).seek(start).map(drop)
     }
 
     /// The staged file.

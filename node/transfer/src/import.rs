@@ -79,7 +79,7 @@ pub fn run(
                 "--format, --encoding, --resume-from and columns do not apply to an import from Redis",
             ));
         }
-        block_on(redis::import(source, options.redis, &clients.exactly_once))
+        block_on(redis::import(source, options.redis, clients))
     };
     if let Some(address) = Address::parse(&options.file.to_string_lossy(), environment)? {
         return from_redis(redis::Source::Live(address));
@@ -121,17 +121,22 @@ pub struct Clients {
     pub values: Client,
     /// It has a session, because a repeated part of a collection would add its elements twice.
     pub exactly_once: Client,
+    pub raise_revisions: RaiseRevisions,
 }
+
+/// Makes all later revisions of each shard higher than the given one. It blocks.
+pub type RaiseRevisions = Arc<dyn Fn(u64) -> Result<(), Failure> + Send + Sync>;
 
 async fn write_part(
     client: Client,
+    database: u8,
     key: Vec<u8>,
     commands: Vec<Vec<Bytes>>,
 ) -> Result<Certainty, ClientError> {
     if commands.is_empty() {
         return Ok(Certainty::Once);
     }
-    match super::redis_call::call(&client, &commands).await {
+    match super::redis_call::call(&client, database, &commands).await {
         Ok(_) => {}
         // A session keeps only short replies, and each entry of a stream is answered with its id.
         Err(ClientError::AnswerLost { .. }) => terminal::message(format!(
@@ -147,12 +152,18 @@ impl Sink for Clients {
     fn put(&self, record: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
         if let Some(part) = record.part {
             let client = self.exactly_once.clone();
-            return Box::pin(write_part(client, record.key, part.commands));
+            return Box::pin(write_part(
+                client,
+                record.database,
+                record.key,
+                part.commands,
+            ));
         }
         let client = self.values.clone();
         Box::pin(async move {
             let mut certainty = Certainty::Once;
             let options = RequestOptions {
+                database: record.database,
                 expiry: record.expires_ms.map_or(Expiry::Never, Expiry::At),
                 ..RequestOptions::default()
             };

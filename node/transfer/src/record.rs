@@ -6,15 +6,17 @@
 //! are not UTF-8. Encoding is canonical: equal records give equal lines, so two exports can be
 //! compared byte by byte. Both may end with `expires_ms`, when the key ceases to exist.
 //!
-//! Only `jsonl` holds collections. `reader` also accepts tables with a header and JSON arrays.
+//! Only `jsonl` holds collections, functions and other databases than 0.
+//! `reader` also accepts tables with a header and JSON arrays.
 
 use std::fmt::Write as _;
 use std::str;
 
 use kelp_command::json_bytes::JsonBytes;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 pub(crate) mod collection;
+pub(crate) mod function;
 mod json;
 mod reader;
 
@@ -44,11 +46,13 @@ impl Format {
 /// A key and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
+    pub(crate) database: u8,
+    /// Empty for a function.
     pub(crate) key: Vec<u8>,
     pub(crate) value: Vec<u8>,
     /// The key's expiry time, in Unix milliseconds.
     pub(crate) expires_ms: Option<u64>,
-    /// Set for a part of a collection, instead of the value and the expiry time.
+    /// Set for a part of a collection and for a function, instead of the value and the expiry time.
     pub(crate) part: Option<collection::PartCommands>,
 }
 
@@ -56,6 +60,16 @@ impl Record {
     /// Whether another part of the same collection follows.
     pub(crate) fn has_more(&self) -> bool {
         self.part.as_ref().is_some_and(|part| part.has_more)
+    }
+
+    /// Whether it is the last line of a key.
+    pub(crate) fn ends_key(&self) -> bool {
+        !self.has_more() && !self.key.is_empty()
+    }
+
+    /// Its database and key together.
+    pub(crate) fn name(&self) -> Vec<u8> {
+        [&[self.database], &self.key[..]].concat()
     }
 }
 
@@ -98,41 +112,68 @@ pub fn encode(
     expires_ms: Option<u64>,
     out: &mut Vec<u8>,
 ) {
-    match format {
-        Format::Tsv => {
-            // At the start of a file, a reader would take U+FEFF for a byte order mark.
-            let rest = key.strip_prefix("\u{feff}".as_bytes());
-            if rest.is_some() {
-                out.extend_from_slice(br"\xef\xbb\xbf");
-            }
-            out.extend_from_slice(escape(rest.unwrap_or(key)).as_bytes());
-            out.push(b'\t');
-            out.extend_from_slice(escape(value).as_bytes());
-            if let Some(time) = expires_ms {
-                out.push(b'\t');
-                out.extend_from_slice(TSV_EXPIRES);
-                out.extend_from_slice(time.to_string().as_bytes());
-            }
-        }
-        Format::Jsonl => {
-            let record = JsonRecord {
-                key: JsonBytes::of(key),
-                value: JsonBytes::of(value),
-                expires_ms,
-            };
-            serde_json::to_writer(&mut *out, &record)
-                .expect("texts and a number always encode, and a vector takes every byte");
-        }
+    if format == Format::Jsonl {
+        return encode_json(0, key, value, expires_ms, out);
+    }
+    // At the start of a file, a reader would take U+FEFF for a byte order mark.
+    let rest = key.strip_prefix("\u{feff}".as_bytes());
+    if rest.is_some() {
+        out.extend_from_slice(br"\xef\xbb\xbf");
+    }
+    put_escaped(rest.unwrap_or(key), out);
+    out.push(b'\t');
+    put_escaped(value, out);
+    if let Some(time) = expires_ms {
+        out.push(b'\t');
+        out.extend_from_slice(TSV_EXPIRES);
+        out.extend_from_slice(time.to_string().as_bytes());
     }
     out.push(b'\n');
 }
 
+/// Like [`encode`] in jsonl, for a key of any database.
+pub(crate) fn encode_json(
+    database: u8,
+    key: &[u8],
+    value: &[u8],
+    expires_ms: Option<u64>,
+    out: &mut Vec<u8>,
+) {
+    let record = JsonRecord {
+        key: JsonSlice(key),
+        database: (database != 0).then_some(database),
+        value: JsonSlice(value),
+        expires_ms,
+    };
+    put_json_line(&record, out);
+}
+
+fn put_json_line(line: &impl Serialize, out: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *out, line)
+        .expect("texts and numbers always encode, and a vector takes every byte");
+    out.push(b'\n');
+}
+
 #[derive(Serialize)]
-struct JsonRecord {
-    key: JsonBytes,
-    value: JsonBytes,
+struct JsonRecord<'a> {
+    key: JsonSlice<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<u8>,
+    value: JsonSlice<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
+}
+
+/// Is written as [`JsonBytes::of`], without a copy of a text.
+struct JsonSlice<'a>(&'a [u8]);
+
+impl Serialize for JsonSlice<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match str::from_utf8(self.0) {
+            Ok(text) => serializer.serialize_str(text),
+            Err(_) => JsonBytes::binary(self.0).serialize(serializer),
+        }
+    }
 }
 
 /// Reads one line, given without its line feed.
@@ -159,6 +200,7 @@ fn decode_tsv(line: &[u8]) -> Result<Record, RecordError> {
         }
     }
     Ok(Record {
+        database: 0,
         key: unescape(key)?,
         value: unescape(value)?,
         expires_ms,
@@ -170,6 +212,18 @@ fn parse_time(text: &[u8]) -> Result<u64, RecordError> {
     let text = String::from_utf8_lossy(text);
     text.parse()
         .map_err(|_| RecordError::Time(text.into_owned()))
+}
+
+/// Like [`escape`], and faster for the usual text that needs none.
+fn put_escaped(bytes: &[u8], out: &mut Vec<u8>) {
+    if bytes
+        .iter()
+        .all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\')
+    {
+        out.extend_from_slice(bytes);
+    } else {
+        out.extend_from_slice(escape(bytes).as_bytes());
+    }
 }
 
 /// Escapes bytes for tsv.

@@ -1,4 +1,4 @@
-//! Redis commands for the collections of an export or import, and their replies.
+//! Redis commands for the collections of an import, and their replies.
 
 use bytes::Bytes;
 use kelp_client::{Client, ClientError, Executed, Status};
@@ -7,7 +7,11 @@ use kelp_redis::Reply;
 /// Runs commands that must all succeed, and returns the reply of the last. The error of one command
 /// is `BadRequest`. An error of the entire request, which is over a work or memory limit, is
 /// `TooLarge`.
-pub(super) async fn call(client: &Client, commands: &[Vec<Bytes>]) -> Result<Reply, ClientError> {
+pub(super) async fn call(
+    client: &Client,
+    database: u8,
+    commands: &[Vec<Bytes>],
+) -> Result<Reply, ClientError> {
     let checked = |reply, status| match reply {
         Reply::Error(text) => Err(ClientError::Refused {
             status,
@@ -15,7 +19,7 @@ pub(super) async fn call(client: &Client, commands: &[Vec<Bytes>]) -> Result<Rep
         }),
         reply => Ok(reply),
     };
-    let reply = Reply::decode(&mut client.redis(0, commands).await?).ok_or(MALFORMED)?;
+    let reply = Reply::decode(&mut client.redis(database, commands).await?).ok_or(MALFORMED)?;
     let Reply::Array(replies) = checked(reply, Status::TooLarge)? else {
         return Err(MALFORMED);
     };
@@ -37,7 +41,7 @@ pub(super) fn items(reply: &Reply) -> Option<&[Reply]> {
     }
 }
 
-pub(super) const MALFORMED: ClientError = ClientError::UnexpectedReply {
+const MALFORMED: ClientError = ClientError::UnexpectedReply {
     problem: "a Redis reply has the wrong form",
     executed: Executed::Yes,
 };

@@ -10,6 +10,7 @@
 
 mod checksum;
 mod decoder;
+mod dialect;
 pub(crate) mod dump;
 mod element;
 mod encoder;
@@ -21,6 +22,7 @@ mod lzf;
 mod packed;
 mod parts;
 mod payload;
+mod selection;
 mod split;
 mod stream;
 mod value;
@@ -29,19 +31,20 @@ mod writer;
 use crate::table::commands;
 
 pub use decoder::{Decoder, RdbError, unseal};
+pub use dialect::{Dialect, LONG_STRING_PROPERTY, REVISION_PROPERTY, STREAM_SETTING_PROPERTY};
 pub use element::Element;
 pub use encoder::{put_length, put_string, seal};
 pub use file::{ARRAY_TYPE_NAME, RdbFile, Section};
 pub use joined::JoinedFile;
 pub use payload::encode_payload;
+pub use selection::{DataKinds, Selection};
 pub use split::{PAYLOAD_TOO_LARGE, bytes_of_one_part, split_payload};
 pub use value::Format;
-pub use writer::{Dialect, RdbTotals, RdbWriter};
+pub use writer::{RdbOptions, RdbPiece, RdbTotals, RdbWriter};
 
 pub(crate) use listpack::SizeForm;
 pub(crate) use parts::{PAGE_COUNT, PIECE_BYTES};
 pub(crate) use payload::{NODE_ENTRIES_MAX, put_id, put_node, put_raw_id};
-pub(crate) use writer::Tally;
 
 /// The opcode before the source of a function library.
 pub const OPCODE_FUNCTION: u8 = 245;

@@ -119,6 +119,23 @@ impl Segments {
         assemble(&mut parts, 0..length).map(|(bytes, _)| bytes)
     }
 
+    /// Up to `count` rows of the string at this user key, from the segment that has `offset` on.
+    pub(crate) fn parts_from(
+        &self,
+        context: &Context<'_>,
+        key: &[u8],
+        offset: usize,
+        count: usize,
+    ) -> Result<Vec<Part>> {
+        if offset >= self.length {
+            return Ok(Vec::new());
+        }
+        let prefix = self.prefix(context.database, key);
+        let span = span(&prefix, indexes(&(offset..self.length)));
+        let rows = context.scan(span, Direction::Forward).take(count);
+        rows.map(|row| part_of(row?)).collect()
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(32);
         for number in [self.id, self.count, self.length as u64, self.edited_at] {

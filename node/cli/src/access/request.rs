@@ -206,6 +206,8 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::Audit { .. }
             | AccessRequest::Standing { .. }
             | AccessRequest::Position
+            // It may be repeated.
+            | AccessRequest::RaiseRevisions { .. }
             | AccessRequest::ShardQuery(_)
             | AccessRequest::Relate { .. }
             | AccessRequest::Certs(CertsRequest::List)

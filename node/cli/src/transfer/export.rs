@@ -1,13 +1,18 @@
 //! `kelp export`: its arguments. `kelp_transfer` does the work.
 
+mod source;
+
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::ops::RangeInclusive;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use kelp_command::{Exit, Failure};
+use kelp_redis::rdb::{DataKinds, Dialect, Selection};
 use kelp_transfer::export::{self, ExportOptions};
+use kelp_transfer::record::unescape;
 
-use super::rdb::{self, RdbReader};
 use super::record::RecordFormat;
 use crate::base::{ClientArgs, Context};
 
@@ -22,10 +27,16 @@ pub(crate) struct ExportArgs {
     /// Write an RDB file for this server [default: redis-7.2 for *.rdb]
     #[arg(long, value_enum, value_name = "SERVER", conflicts_with = "format")]
     rdb_for: Option<RdbReader>,
-    /// Export only keys with this prefix
+    /// Export only keys with this prefix, and no functions
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<OsString>,
-    /// Also export the expiry times of keys
+    /// Export only these databases, such as 0 or 1,16-255. Functions go with database 0
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = parse_databases)]
+    database: Vec<RangeInclusive<u8>>,
+    /// Leave these out, separated by commas
+    #[arg(long, value_enum, value_name = "KINDS", value_delimiter = ',')]
+    without: Vec<DataKind>,
+    /// Give tsv a third column with the expiry times of keys. The other formats always have them
     #[arg(long)]
     deadlines: bool,
     /// Resume an interrupted export to FILE
@@ -35,47 +46,109 @@ pub(crate) struct ExportArgs {
     /// (escapes: \t \n \r \\ \xHH)
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     resume_after: Option<String>,
+    /// The database of that key [default: 0]
+    #[arg(long, value_name = "N", requires = "resume_after")]
+    resume_database: Option<u8>,
     #[command(flatten)]
     client: ClientArgs,
 }
 
-const EXAMPLES: &str = "\
-Records are written in key order and in a canonical form, so exports of equal data are
-identical. `kelp import` reads them back. An export is not a snapshot: it may include only some
-concurrent writes. Without --deadlines, imported keys never expire. Output goes to FILE.part,
-which replaces FILE when complete; --resume continues it. Pipes and devices are streamed to.
-Only jsonl holds Redis collections: tsv names those that it omits, and the exit code is 1.
+/// The oldest server that is to load the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum RdbReader {
+    /// Also every later Redis and Valkey. It has no TTLs of hash fields
+    #[value(name = "redis-7.2")]
+    Common,
+    /// Not Valkey
+    #[value(name = "redis-7.4")]
+    Redis,
+    /// Not Valkey. It holds every stream exactly
+    #[value(name = "redis-8.8")]
+    Redis8_8,
+    /// Not Redis
+    #[value(name = "valkey-9")]
+    Valkey,
+}
 
-An RDB file is a snapshot: it has all databases, expiry times and functions of one moment, and
-Redis and Valkey load it. Each shard has its own moment. The user needs the role backup for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum DataKind {
+    /// The TTLs of keys and of hash fields
+    Ttls,
+    /// Only those of hash fields
+    FieldTtls,
+    /// Hashes, lists, sets, sorted sets and streams
+    Collections,
+    /// Strings that are longer than a value may be, such as large bitmaps
+    LongStrings,
+    /// Function libraries
+    Functions,
+}
+
+const EXAMPLES: &str = "\
+An export is one moment of all databases, with their TTLs and the functions. Each shard has its
+own moment. Keys are written in order, and `kelp import` reads them back.
+
+jsonl holds everything. RDB is for Redis and Valkey, and tsv for the plain values of database 0.
+If the format cannot hold something, the exit code is 1, unless a flag has left that out.
+
+Output goes to FILE.part, which replaces FILE when complete. --resume continues it, at another
+moment. Only its owner can read a new file. Pipes and devices are streamed to.
 
 Examples:
+  kelp export all.jsonl
   kelp export dump.rdb
-  kelp export backup.tsv
+  kelp export values.tsv --without ttls,collections
   kelp export --prefix user: --format jsonl | gzip > users.jsonl.gz
-  kelp export backup.tsv --resume";
+  kelp export all.jsonl --resume";
 
 pub(crate) fn run(args: ExportArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    let target = args.client.resolve(context)?;
-    let extension = args.file.as_deref().and_then(Path::extension);
-    let is_named_rdb = extension.is_some_and(|extension| extension.eq_ignore_ascii_case("rdb"));
-    if args.rdb_for.is_some() || (is_named_rdb && args.format.is_none()) {
-        if args.prefix.is_some() || args.resume || args.resume_after.is_some() {
-            let text =
-                "an RDB file has all keys of one moment: it takes no prefix, and is not resumed";
-            return Err(Failure::usage(text));
-        }
-        let reader = args.rdb_for.unwrap_or_default();
-        return rdb::run(&target, args.file.as_deref(), reader);
+    let lacks = |kind| args.without.contains(&kind);
+    let without = DataKinds {
+        key_ttls: lacks(DataKind::Ttls),
+        field_ttls: lacks(DataKind::Ttls) || lacks(DataKind::FieldTtls),
+        collections: lacks(DataKind::Collections),
+        long_strings: lacks(DataKind::LongStrings),
+        functions: lacks(DataKind::Functions),
+    };
+    if args.deadlines && without.key_ttls {
+        let text = "give --deadlines or --without ttls, not both";
+        return Err(Failure::usage(text));
     }
+    let after = args.resume_after.map(|text| unescape(text.as_bytes()));
+    let after = after.transpose();
+    let after = after.map_err(|error| Failure::usage(format!("--resume-after: {error}")))?;
+    let databases = Some(args.database).filter(|ranges| !ranges.is_empty());
     let options = ExportOptions {
         file: args.file,
         format: args.format.map(RecordFormat::into_format),
-        prefix: args.prefix,
+        rdb_for: args.rdb_for.map(RdbReader::dialect),
+        selection: Selection {
+            databases: databases.map(|ranges| ranges.into_iter().flatten().collect()),
+            prefix: args.prefix.map_or_default(OsString::into_vec),
+            after: after.map(|key| (args.resume_database.unwrap_or(0), key)),
+            without,
+        },
         deadlines: args.deadlines,
         resume: args.resume,
-        resume_after: args.resume_after,
-        request: target.request_options(),
     };
-    export::run(options, &target.client()?)
+    export::run(options, &source::Cluster(args.client.resolve(context)?))
+}
+
+fn parse_databases(text: &str) -> Result<RangeInclusive<u8>, &'static str> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.trim().parse(), last.trim().parse()) {
+        (Ok(first), Ok(last)) if first <= last => Ok(first..=last),
+        _ => Err("give numbers from 0 to 255, or ranges such as 0-15"),
+    }
+}
+
+impl RdbReader {
+    fn dialect(self) -> Dialect {
+        match self {
+            Self::Common => Dialect::Common,
+            Self::Redis => Dialect::Redis,
+            Self::Redis8_8 => Dialect::Redis8_8,
+            Self::Valkey => Dialect::Valkey,
+        }
+    }
 }

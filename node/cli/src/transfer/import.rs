@@ -1,14 +1,19 @@
 //! `kelp import`: its arguments. `kelp_transfer` does the work.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
-use kelp_command::{Exit, Failure};
+use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_server::ports::administration::AccessRequest;
 use kelp_transfer::import::{self, Clients, ImportOptions, InputFormat, RedisOptions};
 use kelp_transfer::record::Columns;
 
+use super::backup::shards;
+use crate::access::request;
+use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
@@ -125,6 +130,7 @@ pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Fa
     let clients = Clients {
         values: target.client_over(usize::from(args.connections))?,
         exactly_once: target.client_with_session()?,
+        raise_revisions: Arc::new(move |above| block_on(raise_revisions(&target, above))),
     };
     let options = ImportOptions {
         file: args.file,
@@ -139,6 +145,21 @@ pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Fa
         },
     };
     import::run(&options, &clients, environment)
+}
+
+/// Any shard may get a key of the file, so each is raised.
+async fn raise_revisions(target: &Target, above: u64) -> Result<(), Failure> {
+    let (routing, raise) = (
+        shards::find(target).await?,
+        AccessRequest::RaiseRevisions { above },
+    );
+    for shard in routing.numbers() {
+        let (is_raised, _): (bool, _) = request::call(&routing.nodes_of(shard)?, &raise).await?;
+        if is_raised {
+            terminal::message(format!("shard {shard} now has revisions above {above}"));
+        }
+    }
+    Ok(())
 }
 
 impl ImportArgs {

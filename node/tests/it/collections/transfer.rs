@@ -13,6 +13,7 @@ use kelp_test_kit::Kelp;
 use crate::cluster::{TestCluster, assert_has, block_on};
 
 const GOLDEN: &str = include_str!("../../../testdata/v1/collections.jsonl");
+const EVERYTHING: &str = include_str!("../../../testdata/v1/everything.jsonl");
 
 /// One node with a key of each type, and a working directory.
 struct Setup {
@@ -78,7 +79,15 @@ impl Setup {
 #[test]
 fn commands_name_the_type_of_a_collection() {
     let setup = Setup::new();
-    assert_eq!(setup.export(""), GOLDEN);
+    // The stream now has the times that the file lacks.
+    let (exported, is_timeless) = (setup.export(""), |line: &&str| !line.contains("busy"));
+    assert!(
+        exported
+            .lines()
+            .filter(is_timeless)
+            .eq(GOLDEN.lines().filter(is_timeless))
+    );
+    assert_has(&exported, r#"["pending","g","busy","1-1","2",""#);
     for (line, expected) in [
         ("get hash -o raw", "'hash' holds a hash"),
         ("incr set", "holds a set"),
@@ -107,20 +116,11 @@ fn commands_name_the_type_of_a_collection() {
 }
 
 #[test]
-fn an_export_names_the_ttls_and_databases_that_it_omits() {
+fn every_kind_of_line_comes_back_as_it_is() {
     let setup = Setup::new();
-    let said = |options| setup.kelp(&format!("export out.jsonl {options}")).unwrap();
-    assert_eq!(said("").lines().count(), 1);
-    setup.redis("EXPIRE zset 9000");
-    setup.kelp("put a b --database 2").unwrap();
-    setup.kelp("put a b --database 255").unwrap();
-    assert_has(&said(""), "the TTLs of keys are omitted");
-    assert_has(&said(""), "the keys in database 2, 255 are omitted");
-    assert_eq!(said("--prefix z --deadlines").lines().count(), 1);
-
-    let many: Vec<_> = (0..1_000).map(|key| format!("{key} v")).collect();
-    setup.redis(&format!("MSET {}", many.join(" ")));
-    assert_has(&said(""), "if keys have TTLs, those are omitted");
+    setup.redis("FLUSHALL");
+    setup.import(EVERYTHING).unwrap();
+    assert_eq!(setup.export(""), EVERYTHING);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn large_collections_and_deadlines_survive_export_and_import() {
     source.grow();
     source.redis("EXPIRE list 3600; HPEXPIREAT hash 9000000000000 FIELDS 1 f7");
     assert_has(
-        &copy.import(&source.export("--deadlines")).unwrap(),
+        &copy.import(&source.export("")).unwrap(),
         "imported 7 records",
     );
     assert!(copy.contents() == source.contents());
@@ -296,9 +296,9 @@ fn strings_in_segments_are_exported_and_imported_at_any_length() {
     );
     let contents =
         "DIGEST b; STRLEN c; BITCOUNT c; BITPOS c 1 1; BITPOS c 1 9000; BITPOS e 1; DBSIZE";
-    let (before, text) = (setup.redis(contents), setup.export("--deadlines"));
+    let (before, text) = (setup.redis(contents), setup.export(""));
     let keys: String = text.lines().map(|line| &line[8..9]).collect();
-    assert_eq!(keys, "abcccde");
+    assert_eq!(keys, "abcde");
     let last = r#"{"key":"e","type":"string","elements":[["25000000",{"b64":"gA=="}]]}"#;
     assert_eq!(text.lines().last(), Some(last));
     assert_has(

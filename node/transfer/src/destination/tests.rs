@@ -40,6 +40,30 @@ fn a_file_is_replaced_when_all_of_it_is_there_and_keeps_its_mode() {
 }
 
 #[test]
+fn a_new_file_is_private_also_after_an_older_part() {
+    let (_folder, path) = folder();
+    fs::write(path.join("b.part"), "old").unwrap();
+    fs::set_permissions(path.join("b.part"), PermissionsExt::from_mode(0o644)).unwrap();
+    for file in ["a", "b"].map(|name| path.join(name)) {
+        write(&file, b"secret");
+        assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
+    }
+}
+
+#[test]
+fn a_rewound_file_keeps_what_it_has_resumed() {
+    let (_folder, path) = folder();
+    for (resumes, expected) in [(true, "old, new"), (false, "new")] {
+        fs::write(path.join("x.part"), "old, ").unwrap();
+        let staged = StagedFile::open(path.join("x"), resumes).unwrap();
+        (&staged.output).write_all(b"failed").unwrap();
+        staged.rewind().unwrap();
+        (&staged.output).write_all(b"new").unwrap();
+        assert_eq!(fs::read_to_string(staged.part()).unwrap(), expected);
+    }
+}
+
+#[test]
 fn links_lead_to_the_file_and_stay() {
     let (_folder, path) = folder();
     fs::create_dir(path.join("data")).unwrap();
@@ -80,7 +104,7 @@ fn a_file_in_a_folder_that_is_closed_gets_its_contents_from_elsewhere() {
     (&staged.output).write_all(b"new").unwrap();
     staged.complete().unwrap();
     assert_eq!(fs::read(&file).unwrap(), b"new");
-    assert!(!staged.part().exists() && !staged.keep());
+    assert!(!staged.part().exists() && !staged.is_beside());
 }
 
 #[test]

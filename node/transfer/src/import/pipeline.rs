@@ -179,15 +179,16 @@ impl<'a> Pipeline<'a> {
     fn can_start(&self, record: &Record) -> bool {
         let fits = self.in_flight.len() < REQUESTS_MAX
             && self.bytes.saturating_add(weight(record)) <= BYTES_MAX;
-        let is_free = !self.keys.contains(&record.key) && !self.doubtful.contains(&record.key);
+        let key = record.name();
+        let is_free = !self.keys.contains(&key) && !self.doubtful.contains(&key);
         (fits || self.in_flight.is_empty()) && is_free
     }
 
     fn start(&mut self, record: Record, offset: u64) {
         let bytes = weight(&record);
-        let key = record.key.clone();
+        let key = record.name();
         let offset = (!record.has_more()).then_some(offset);
-        if offset.is_some() {
+        if record.ends_key() {
             self.repeats.note(&key);
         }
         self.bytes += bytes;

@@ -41,6 +41,8 @@ use kelp_wire::Status;
 use server::{Command, LOST, Server};
 use tokio::sync::{mpsc, oneshot};
 
+use super::Clients;
+
 type Result<T, E = Failure> = std::result::Result<T, E>;
 
 /// How a Redis server is copied.
@@ -60,7 +62,12 @@ pub(super) enum Source {
     Live(Address),
 }
 
-pub(super) async fn import(source: Source, options: RedisOptions, client: &Client) -> Result<Exit> {
+pub(super) async fn import(
+    source: Source,
+    options: RedisOptions,
+    clients: &Clients,
+) -> Result<Exit> {
+    let (client, raise_revisions) = (&clients.exactly_once, Arc::clone(&clients.raise_revisions));
     if matches!(source, Source::Files(_)) && (options.follow || options.scan) {
         return Err(Failure::usage(
             "--follow and --scan need a redis:// address",
@@ -75,6 +82,7 @@ pub(super) async fn import(source: Source, options: RedisOptions, client: &Clien
         let mut cluster = Cluster(requests);
         let mut importer =
             Importer::new(&mut cluster, unix_millis, |line| terminal::message(line))?;
+        importer.raise_revisions = Some(raise_revisions);
         let result = match source {
             Source::Files(files) => files.import(&mut importer, options),
             Source::Live(address) => {

@@ -1,14 +1,14 @@
 //! The JSON lines of a collection, and the Redis commands that write them (`docs/formats/records.md`).
 
 use bytes::Bytes;
-use kelp_client::CollectionType;
 use kelp_command::json_bytes::JsonBytes;
+use kelp_redis::Kind;
 use kelp_wire::LARGE_VALUE_BYTES_MAX;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::json::described;
-use super::{Record, RecordError, escape};
+use super::{JsonSlice, Record, RecordError, escape, put_json_line};
 
 /// The strings of one element. For a stream, the first says what the others are.
 pub(crate) type Element = Vec<Bytes>;
@@ -16,14 +16,10 @@ pub(crate) type Element = Vec<Bytes>;
 /// The most bytes of those strings together: the limit of a row in the cluster.
 pub(crate) const ELEMENT_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (1 << 20);
 
-/// The type of the parts of a string.
-const STRING: &str = "string";
-
 /// One line of a collection, or of a string that is longer than a value may be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
-    /// `None` for a string.
-    pub(crate) kind: Option<CollectionType>,
+    pub(crate) kind: Kind,
     /// Counted from 0. Part 0 replaces the key.
     pub(crate) number: u64,
     pub(crate) has_more: bool,
@@ -40,12 +36,14 @@ pub(crate) struct PartCommands {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
-    key: JsonBytes,
+struct Line<T> {
+    key: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<u8>,
     r#type: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     part: Option<u64>,
-    elements: Vec<Vec<JsonBytes>>,
+    elements: Vec<Vec<T>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     more: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,18 +52,25 @@ struct Line {
 
 impl Part {
     /// Appends its line. Only the last part has the expiry, so the key cannot expire between parts.
-    pub(crate) fn encode(&self, key: &[u8], expires_ms: Option<u64>, out: &mut Vec<u8>) {
-        let texts = |element: &Element| element.iter().map(|text| JsonBytes::of(text)).collect();
+    pub(crate) fn encode(
+        &self,
+        database: u8,
+        key: &[u8],
+        expires_ms: Option<u64>,
+        out: &mut Vec<u8>,
+    ) {
+        let elements = self.elements.iter();
+        let elements = elements.map(|element| element.iter().map(|text| JsonSlice(text)).collect());
         let line = Line {
-            key: JsonBytes::of(key),
-            r#type: self.kind.map_or(STRING, CollectionType::name).to_owned(),
+            key: JsonSlice(key),
+            database: (database != 0).then_some(database),
+            r#type: self.kind.name().to_owned(),
             part: (self.number > 0).then_some(self.number),
-            elements: self.elements.iter().map(texts).collect(),
+            elements: elements.collect(),
             more: self.has_more,
             expires_ms: expires_ms.filter(|_| !self.has_more),
         };
-        serde_json::to_writer(&mut *out, &line).expect("texts and numbers always encode");
-        out.push(b'\n');
+        put_json_line(&line, out);
     }
 
     /// `None` if an element does not have the form of its type.
@@ -73,7 +78,7 @@ impl Part {
         let mut commands = Vec::new();
         if self.number == 0 {
             commands.push(command(&[b"DEL", key]));
-            if self.kind == Some(CollectionType::Stream) {
+            if self.kind == Kind::Stream {
                 // The only way to create a stream without using up an id.
                 commands.push(command(&[
                     b"XGROUP",
@@ -88,21 +93,16 @@ impl Part {
         }
         let (mut add, mut later) = (Vec::new(), Vec::new());
         for element in &self.elements {
-            let Some(kind) = self.kind else {
-                let [offset, bytes] = &element[..] else {
-                    return None;
-                };
-                later.push(command(&[b"SETRANGE", key, offset, bytes]));
-                continue;
-            };
-            let (name, arguments): (&[u8], &[&Bytes]) = match (kind, &element[..]) {
-                (CollectionType::List, [item]) => (b"RPUSH", &[item]),
-                (CollectionType::Set, [member]) => (b"SADD", &[member]),
-                (CollectionType::SortedSet, [member, score]) => (b"ZADD", &[score, member]),
-                (CollectionType::Hash, [field, value] | [field, value, _]) => {
-                    (b"HSET", &[field, value])
+            let (name, arguments): (&[u8], &[&Bytes]) = match (self.kind, &element[..]) {
+                (Kind::String, [offset, bytes]) => {
+                    later.push(command(&[b"SETRANGE", key, offset, bytes]));
+                    continue;
                 }
-                (CollectionType::Stream, [tag, rest @ ..]) => {
+                (Kind::List, [item]) => (b"RPUSH", &[item]),
+                (Kind::Set, [member]) => (b"SADD", &[member]),
+                (Kind::SortedSet, [member, score]) => (b"ZADD", &[score, member]),
+                (Kind::Hash, [field, value] | [field, value, _]) => (b"HSET", &[field, value]),
+                (Kind::Stream, [tag, rest @ ..]) => {
                     later.push(stream_command(key, tag, rest)?);
                     continue;
                 }
@@ -123,6 +123,13 @@ impl Part {
 }
 
 fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> {
+    let claim = |group: &[u8], owner: &[u8], rest: &[&[u8]]| {
+        [
+            command(&[b"XCLAIM", key, group, owner, b"0"]),
+            command(rest),
+        ]
+        .concat()
+    };
     Some(match (tag, rest) {
         (b"entry", [id, _, _, ..]) if id.first()?.is_ascii_digit() => {
             [&command(&[b"XADD", key]), rest].concat()
@@ -139,19 +146,38 @@ fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> 
         (b"group", [name, last, read]) => {
             command(&[b"XGROUP", b"CREATE", key, name, last, b"ENTRIESREAD", read])
         }
+        (b"consumer", [group, name, seen, active]) => {
+            claim(group, name, &[b"CONSUMERTIMES", seen, active])
+        }
         (b"consumer", [group, name]) => command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
-        (b"pending", [group, consumer, id, count]) => command(&[
-            b"XCLAIM",
-            key,
+        (b"pending", [group, owner, id, count, time]) => {
+            let options: [&[u8]; 7] = [
+                id,
+                b"RETRYCOUNT",
+                count,
+                b"TIME",
+                time,
+                b"FORCE",
+                b"DELETED",
+            ];
+            claim(group, owner, &options)
+        }
+        (b"pending", [group, owner, id, count]) => claim(
             group,
-            consumer,
-            b"0",
-            id,
-            b"RETRYCOUNT",
-            count,
-            b"FORCE",
-            b"JUSTID",
+            owner,
+            &[id, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"],
+        ),
+        (b"settings", [seconds, size]) => command(&[
+            b"XCFGSET",
+            key,
+            b"IDMP-DURATION",
+            seconds,
+            b"IDMP-MAXSIZE",
+            size,
         ]),
+        (b"released", [group, id, count]) => {
+            claim(group, b"", &[id, b"RETRYCOUNT", count, b"RELEASED"])
+        }
         _ => return None,
     })
 }
@@ -175,7 +201,7 @@ pub(super) fn is_part(text: &[u8]) -> bool {
 }
 
 pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
-    let line: Line =
+    let line: Line<JsonBytes> =
         serde_json::from_slice(text).map_err(|error| RecordError::Json(described(&error)))?;
     let (key, name) = (super::bytes_of(line.key)?, line.r#type);
     let element = |texts: Vec<JsonBytes>| {
@@ -184,10 +210,10 @@ pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
             .map(|text| super::bytes_of(text).map(Bytes::from))
             .collect::<Result<Element, _>>()
     };
-    let kind = CollectionType::from_name(&name);
-    if kind.is_none() && name != STRING {
-        return Err(RecordError::Json(format!("unknown type '{name}'")));
-    }
+    let kind = (1..)
+        .map_while(Kind::from_number)
+        .find(|kind| kind.name() == name);
+    let kind = kind.ok_or_else(|| RecordError::Json(format!("unknown type '{name}'")))?;
     let part = Part {
         kind,
         number: line.part.unwrap_or(0),
@@ -205,6 +231,7 @@ pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
         commands.push(command(&[b"PEXPIREAT", &key, time.to_string().as_bytes()]));
     }
     Ok(Record {
+        database: line.database.unwrap_or(0),
         key,
         value: Vec::new(),
         expires_ms: None,
@@ -219,8 +246,8 @@ pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
 /// Checks that the parts of each collection are complete and in order.
 #[derive(Default)]
 pub(super) struct PartOrder {
-    /// The key and the number of the part that must follow.
-    expected: Option<(Vec<u8>, u64)>,
+    /// The database, the key and the number of the part that must follow.
+    expected: Option<(u8, Vec<u8>, u64)>,
 }
 
 impl PartOrder {
@@ -231,14 +258,15 @@ impl PartOrder {
             .map_or(0, |part| part.number);
         let missing = |key: &[u8], number| Err(RecordError::MissingPart(escape(key), number));
         match (self.expected.take(), record) {
-            (Some((key, next)), Some(record))
-                if key == record.key && [0, next].contains(&number) => {}
-            (Some((key, next)), _) => return missing(&key, next),
+            (Some((database, key, next)), Some(record))
+                if (database, &key) == (record.database, &record.key)
+                    && [0, next].contains(&number) => {}
+            (Some((_, key, next)), _) => return missing(&key, next),
             (None, Some(record)) if number > 0 => return missing(&record.key, 0),
             (None, _) => {}
         }
         let unfinished = record.filter(|record| record.has_more());
-        self.expected = unfinished.map(|record| (record.key.clone(), number + 1));
+        self.expected = unfinished.map(|record| (record.database, record.key.clone(), number + 1));
         Ok(())
     }
 }

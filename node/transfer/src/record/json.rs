@@ -7,7 +7,7 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::{Columns, Record, RecordError, collection};
+use super::{Columns, Record, RecordError, collection, function};
 
 /// The bytes that a key, a value or an element stands for.
 pub fn bytes_of(json: JsonBytes) -> Result<Vec<u8>, RecordError> {
@@ -23,8 +23,15 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
     if fields.is_err() && !columns.are_named && collection::is_part(text) {
         return collection::decode(text);
     }
+    if fields.is_err()
+        && !columns.are_named
+        && let Some(record) = function::decode(text)
+    {
+        return Ok(record);
+    }
     let fields = fields.map_err(|error| RecordError::Json(described(&error)))?;
     Ok(Record {
+        database: fields.database,
         key: bytes_of(fields.key)?,
         value: bytes_of(fields.value)?,
         expires_ms: fields.expires_ms,
@@ -46,6 +53,7 @@ pub(super) fn described(error: &serde_json::Error) -> String {
 }
 
 struct Fields {
+    database: u8,
     key: JsonBytes,
     value: JsonBytes,
     expires_ms: Option<u64>,
@@ -93,6 +101,7 @@ impl<'de> Visitor<'de> for FieldsVisitor<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields, A::Error> {
         let columns = self.0;
         let (mut key, mut value, mut expires_ms) = (None, None, None);
+        let mut database = None;
         while let Some(name) = map.next_key::<String>()? {
             let is_twice = if name == columns.key {
                 key.replace(map.next_value()?).is_some()
@@ -103,6 +112,8 @@ impl<'de> Visitor<'de> for FieldsVisitor<'_> {
             } else if columns.are_named {
                 map.next_value::<IgnoredAny>()?;
                 false
+            } else if name == "database" {
+                database.replace(map.next_value()?).is_some()
             } else {
                 return Err(A::Error::custom(format_args!(
                     "unknown field '{name}': --key and --value say which fields to take"
@@ -114,6 +125,7 @@ impl<'de> Visitor<'de> for FieldsVisitor<'_> {
         }
         let missing = |name: &str| A::Error::custom(format_args!("no field '{name}'"));
         Ok(Fields {
+            database: database.unwrap_or(0),
             key: key.ok_or_else(|| missing(&columns.key))?,
             value: value.ok_or_else(|| missing(&columns.value))?,
             expires_ms,

@@ -29,6 +29,24 @@ fn jsonl_is_the_documented_text() {
 }
 
 #[test]
+fn jsonl_has_databases_and_functions() {
+    let mut text = Vec::new();
+    function::encode(b"#!lua", &mut text);
+    encode_json(255, b"k", b"v", Some(7), &mut text);
+    let expected = r##"{"function":"#!lua"}
+{"key":"k","database":255,"value":"v","expires_ms":7}
+"##;
+    assert_eq!(text, expected.as_bytes());
+    let mut records = expected
+        .lines()
+        .map(|line| decode(Format::Jsonl, line.as_bytes()).unwrap());
+    let commands = records.next().unwrap().part.unwrap().commands;
+    assert_eq!(commands, [["FUNCTION", "LOAD", "REPLACE", "#!lua"]]);
+    assert_eq!(records.next().unwrap().name(), b"\xFFk");
+    assert!(decode(Format::Jsonl, br#"{"key":"k","database":256,"value":"v"}"#).is_err());
+}
+
+#[test]
 fn a_first_key_that_begins_like_a_byte_order_mark_comes_back() {
     let key = "\u{feff}a".as_bytes();
     let text = line(Format::Tsv, key, b"1");
@@ -109,7 +127,7 @@ proptest! {
             encode(format, &key, &value, expires_ms, &mut text);
             let text = text.strip_suffix(b"\n").unwrap();
             prop_assert!(!text.contains(&b'\n'));
-            let expected = Record { key: key.clone(), value: value.clone(), expires_ms, part: None };
+            let expected = Record { database: 0, key: key.clone(), value: value.clone(), expires_ms, part: None };
             prop_assert_eq!(decode(format, text).unwrap(), expected);
         }
     }

@@ -56,6 +56,11 @@ pub enum Element {
 }
 
 impl Element {
+    /// A score as ZSCORE shows it.
+    pub fn score_text(score: f64) -> String {
+        crate::number::format_float(score)
+    }
+
     /// About the memory that it holds.
     pub fn bytes(&self) -> usize {
         ELEMENT_BYTES

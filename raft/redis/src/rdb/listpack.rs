@@ -12,14 +12,14 @@ const SIZE_BYTES_MAX: usize = 5;
 
 /// How the sizes 2^14 - 1, 2^21 - 1 and 2^28 - 1 are written after an item.
 ///
-/// A server computes the width of a size instead of reading it, so it reads only its own form, and
-/// may abort on the other one. A stream has no encoding that avoids these sizes.
+/// Most servers compute the width of a size instead of reading it, so they read only their own form,
+/// and may abort on the other one. A stream has no encoding that avoids these sizes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SizeForm {
     /// With a group of zeros first. This is the form of DUMP, and so a part of the log format.
     #[default]
     Padded,
-    /// Like every other size, from Redis 8.8 and Valkey 9.1 on.
+    /// Like every other size, as the first releases of Redis 8.8, Redis 8.10 and Valkey 9.1 write it.
     Shortest,
 }
 

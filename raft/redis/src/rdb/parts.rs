@@ -3,13 +3,14 @@
 //! The format has each count before its items. Where the record lacks it, a first pass counts.
 
 use bytes::{BufMut, Bytes};
+use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
-use super::listpack::SizeForm;
-use super::writer::{Dialect, Tally};
+use super::dialect::{Dialect, LONG_STRING_PROPERTY, STREAM_SETTING_PROPERTY};
+use super::writer::{RdbOptions, RdbTotals, put_key, put_property};
 use super::{put_length, put_string};
 use crate::collection::{Collection, cursor};
-use crate::segments::Text;
-use crate::stored::Stored;
+use crate::segments::{SEGMENT_BYTES, Segments, Text};
+use crate::stored::{Body, Stored};
 use crate::types::stream::StreamExport;
 use crate::types::{hash, list, sorted_set};
 use crate::{Context, Error, Kind, Result, WORK_MAX};
@@ -25,16 +26,16 @@ const LIST_PAGE_WORK_MAX: u64 = 16 << 20;
 
 pub(super) struct Parts {
     key: Bytes,
-    /// The opcode and time of the key's expiry, until the key is begun.
-    expiry: Vec<u8>,
-    dialect: Dialect,
-    form: SizeForm,
+    /// In Unix milliseconds.
+    expiry: Option<u64>,
     rest: Rest,
 }
 
 /// What is left of the value.
 enum Rest {
     Text(Stored, usize),
+    /// A long string as its rows: the next offset, and whether it ends with a zero.
+    Sparse(Segments, usize, bool),
     /// The next index, and the size of the next page.
     List(Collection, u64, u64),
     /// A hash whose fields may have expired: the cursor, the live fields, their earliest expiry.
@@ -47,34 +48,24 @@ enum Rest {
 }
 
 impl Parts {
-    pub(super) fn new(
-        key: Bytes,
-        stored: Stored,
-        expiry: Vec<u8>,
-        dialect: Dialect,
-        form: SizeForm,
-    ) -> Self {
-        Self {
-            key,
-            expiry,
-            dialect,
-            form,
-            rest: Rest::Whole(stored),
-        }
+    pub(super) fn new(key: Bytes, stored: Stored, expiry: Option<u64>) -> Self {
+        let rest = Rest::Whole(stored);
+        Self { key, expiry, rest }
     }
 
     /// Returns whether more follows.
     pub(super) fn write_next(
         &mut self,
         context: &mut Context<'_>,
+        options: &RdbOptions,
         out: &mut Vec<u8>,
-        totals: &mut Tally,
+        totals: &mut RdbTotals,
     ) -> Result<bool> {
         match &mut self.rest {
             Rest::Whole(stored) => {
                 let stored = stored.clone();
-                self.begin(context, stored, out, totals)?;
-                self.write_next(context, out, totals)
+                self.begin(context, stored, options, out, totals)?;
+                self.write_next(context, options, out, totals)
             }
             Rest::Text(stored, offset) => {
                 let text = Text::of(&self.key, Some(stored.clone()))?;
@@ -83,17 +74,30 @@ impl Parts {
                 *offset = end;
                 Ok(end < text.length())
             }
+            Rest::Sparse(segments, offset, ends_with_zero) => {
+                let count = PIECE_BYTES / SEGMENT_BYTES;
+                let parts = segments.parts_from(context, &self.key, *offset, count)?;
+                for (start, bytes) in &parts {
+                    put_part(out, *start, bytes);
+                    *offset = start + SEGMENT_BYTES;
+                }
+                if parts.is_empty() && *ends_with_zero {
+                    put_part(out, segments.length - 1, &[0]);
+                }
+                Ok(!parts.is_empty())
+            }
             Rest::List(list, index, count) => write_list(context, list, index, count, out),
-            Rest::Uncounted(..) => self.count_fields(context, out, totals),
+            Rest::Uncounted(..) => self.count_fields(context, options, out, totals),
             Rest::Members(collection, position, base) => {
                 let (next, rows) = live_page(context, collection, *position)?;
                 for (name, stored) in rows {
                     match collection.kind {
                         Kind::Hash => {
                             let field = hash::item_of((name, stored))?;
+                            let is_wanted = !options.selection.without.field_ttls;
                             totals.lost_field_ttls +=
-                                u64::from(field.2.is_some() && base.is_none());
-                            put_field(out, &field, *base, self.dialect);
+                                u64::from(field.2.is_some() && base.is_none() && is_wanted);
+                            put_field(out, &field, *base, options.dialect);
                         }
                         Kind::SortedSet => {
                             put_string(out, &name);
@@ -113,9 +117,20 @@ impl Parts {
         &mut self,
         context: &Context<'_>,
         stored: Stored,
+        options: &RdbOptions,
         out: &mut Vec<u8>,
-        totals: &mut Tally,
+        totals: &mut RdbTotals,
     ) -> Result<()> {
+        if let Some(segments) = long_string(&stored).filter(|_| options.dialect == Dialect::Records)
+        {
+            let (text, length) = (Text::of(&self.key, Some(stored))?, segments.length);
+            let ends_with_zero = text.read(context, length - 1..length)?[..] == [0];
+            put_property(out, LONG_STRING_PROPERTY, length as u64);
+            self.put_key(4, out, totals);
+            put_length(out, segments.count + u64::from(ends_with_zero));
+            self.rest = Rest::Sparse(segments, 0, ends_with_zero);
+            return Ok(());
+        }
         if stored.kind == Kind::String {
             self.put_key(0, out, totals);
             put_length(
@@ -136,8 +151,17 @@ impl Parts {
                 return Ok(());
             }
             Kind::Stream => {
-                self.put_key(21, out, totals);
-                let stream = StreamExport::new(collection, self.form)?;
+                let stream = StreamExport::new(context, collection, options.dialect)?;
+                match (stream.settings, options.dialect) {
+                    (None, _) | (_, Dialect::Redis8_8) => {}
+                    (Some(settings), Dialect::Records) => {
+                        for number in settings {
+                            put_property(out, STREAM_SETTING_PROPERTY, number);
+                        }
+                    }
+                    (Some(_), _) => totals.lost_stream_settings += 1,
+                }
+                self.put_key(stream.type_number(), out, totals);
                 self.rest = Rest::Stream(Box::new(stream));
                 return Ok(());
             }
@@ -154,8 +178,9 @@ impl Parts {
     fn count_fields(
         &mut self,
         context: &Context<'_>,
+        options: &RdbOptions,
         out: &mut Vec<u8>,
-        totals: &mut Tally,
+        totals: &mut RdbTotals,
     ) -> Result<bool> {
         let Rest::Uncounted(collection, position, count, earliest) = &mut self.rest else {
             return Ok(true);
@@ -168,9 +193,10 @@ impl Parts {
         if next != 0 || *count == 0 {
             return Ok(next != 0);
         }
-        let (count, base) = (*count, earliest.filter(|_| self.dialect != Dialect::Common));
+        let has_ttls = options.dialect != Dialect::Common && !options.selection.without.field_ttls;
+        let (count, base) = (*count, earliest.filter(|_| has_ttls));
         self.rest = Rest::Members(collection.clone(), 0, base);
-        match (base, self.dialect) {
+        match (base, options.dialect) {
             (None, _) => self.put_key(4, out, totals),
             (Some(_), Dialect::Valkey) => self.put_key(22, out, totals),
             (Some(base), _) => {
@@ -182,12 +208,25 @@ impl Parts {
         Ok(true)
     }
 
-    fn put_key(&mut self, type_number: u8, out: &mut Vec<u8>, totals: &mut Tally) {
-        out.append(&mut self.expiry);
-        out.push(type_number);
-        put_string(out, &self.key);
+    fn put_key(&self, type_number: u8, out: &mut Vec<u8>, totals: &mut RdbTotals) {
+        put_key(out, self.expiry, type_number, &self.key);
         totals.keys += 1;
     }
+}
+
+/// The segments of a string that is longer than a value may be.
+pub(super) fn long_string(stored: &Stored) -> Option<Segments> {
+    match stored.body {
+        Body::Segments(segments) if segments.length > LARGE_VALUE_BYTES_MAX => Some(segments),
+        _ => None,
+    }
+}
+
+/// Appends bytes of a long string as a field, without the zeros before the first other or last byte.
+fn put_part(out: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
+    let zeros = bytes.iter().position(|byte| *byte != 0).unwrap_or(0);
+    put_string(out, (offset + zeros).to_string().as_bytes());
+    put_string(out, &bytes[zeros..]);
 }
 
 /// The page of an inline hash also has its expired fields.
@@ -238,7 +277,7 @@ fn put_field(
     base: Option<u64>,
     dialect: Dialect,
 ) {
-    if let (Some(base), Dialect::Redis) = (base, dialect) {
+    if let Some(base) = base.filter(|_| dialect != Dialect::Valkey) {
         put_length(out, expiry.map_or(0, |time| time - base + 1));
     }
     put_string(out, name);

@@ -121,13 +121,13 @@ async fn an_archive_breaks_off_at_a_raise_of_the_revisions_and_continues_after_i
     let revision = || raft.state().view().revision().unwrap();
     let mut before = Vec::new();
     for _ in 0..3 {
-        let raise = cluster.sub_batch(&[crate::Operation::RaiseFeatures { version }]);
+        let raise = cluster.sub_batch(&[Operation::RaiseFeatures { version }]);
         cluster.submit(&raise).await;
         before.push(revision());
     }
     // It is only one entry ahead, and keeps the revisions aligned.
     let base = crate::Revision::new(revision().get() + 1 + ENTRY_REVISIONS);
-    let raise = cluster.sub_batch(&[crate::Operation::RaiseRevisionBase { base }]);
+    let raise = cluster.sub_batch(&[Operation::RaiseRevisionBase { base }]);
     cluster.submit(&raise).await;
     let after = revision();
     cluster.put("key", "value").await;

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
-use kelp_redis::rdb::RdbWriter;
+use kelp_redis::rdb::{RdbPiece, RdbWriter};
 use kelp_redis::{
     Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
     Span, Store,
@@ -185,7 +185,7 @@ impl<'a> RedisView<'a> {
     }
 
     /// The next piece of an RDB file of this state.
-    pub fn write_rdb(&self, writer: &mut RdbWriter) -> Result<Option<Bytes>, StateError> {
+    pub fn write_rdb(&self, writer: &mut RdbWriter) -> Result<RdbPiece, StateError> {
         self.read(|store| writer.next_piece(store, self.environment))
     }
 

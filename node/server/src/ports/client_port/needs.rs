@@ -13,7 +13,7 @@ use crate::access::RightsCheck;
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::ports::connections::scan::check_scan;
 use crate::ports::services::administration::AccessRequest;
-use crate::ports::services::backup::check_backup;
+use crate::ports::services::backup::check_step;
 use crate::ports::shard::{expiry_in_log, operation_of_step};
 
 /// Checks a request. One that is invalid passes, and is refused by the code that reads it.
@@ -127,7 +127,9 @@ fn check_action(
         Request::Status => return finally(Action::Status),
         Request::Metrics => return finally(Action::Metrics),
         Request::SlowLog => return finally(Action::SlowLog),
-        Request::Backup { .. } => return Ok(check_backup(rights).map(|()| RightsCheck::Final)?),
+        Request::Backup { step, .. } => {
+            return check_step(rights, step).map(|()| RightsCheck::Final);
+        }
         Request::Members { change, .. } => {
             return members_action(change).map_or(Ok(RightsCheck::Final), finally);
         }

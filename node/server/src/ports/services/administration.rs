@@ -6,6 +6,7 @@
 mod certificates;
 mod nodes;
 mod request;
+mod revisions;
 
 use kelp_raft::access::AccessTable;
 use kelp_redis::acl::Action;
@@ -39,6 +40,7 @@ impl AccessRequest {
             Self::SetAuth { .. } => Some(Action::Auth),
             Self::Audit { .. } => Some(Action::Audit),
             Self::Certs(_) => Some(Action::Certs),
+            Self::RaiseRevisions { .. } => Some(Action::Set),
             Self::FinishUpgrade | Self::Standing { .. } => Some(Action::Members),
             Self::Position | Self::Relate { .. } => Some(Action::Status),
             Self::Shard(request) => Some(request.action()),
@@ -142,6 +144,9 @@ async fn execute(
             json(&certificates::execute(access, actor, request).await?)
         }
         AccessRequest::FinishUpgrade => json(&nodes::finish_upgrade(access, actor).await?),
+        AccessRequest::RaiseRevisions { above } => {
+            json(&revisions::raise(access, actor, above).await?)
+        }
         AccessRequest::Shard(request) => json(&shards::execute(services, actor, request).await?),
         AccessRequest::Shards(request) => json(&shards::execute_split(port, actor, request).await?),
         AccessRequest::ShardQuery(query) => shards::execute_query(services, actor, query).await?,

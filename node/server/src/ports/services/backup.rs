@@ -1,4 +1,4 @@
-//! Online backups of a node's data.
+//! Online backups and exports of a node's data.
 //!
 //! A copy is a flushed state whose files stay pinned while they are read. The receiver pulls one
 //! chunk at a time, so a slow receiver costs only disk space. An idle copy expires.
@@ -7,6 +7,7 @@
 //! kelp backup --begin--> pinned state --read, read, ...--> end, or a minute of silence
 //! ```
 
+mod export;
 mod generation;
 mod rdb;
 mod remote;
@@ -17,10 +18,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_backup::History;
 use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError, StateView};
 use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
+use kelp_redis::rdb::{DataKinds, RdbOptions, RdbPiece};
 use kelp_seams::{Clock, Executor, Monotonic, Rng};
 use kelp_storage::{Backup, PinnedVersion};
 use kelp_wire::Status;
@@ -37,11 +39,12 @@ use rdb::RdbFile;
 #[doc(hidden)]
 pub use crate::ports::services::shards::ExpectedShard;
 #[doc(hidden)]
+pub use export::ExportRequest;
+pub(crate) use export::{check_step, withheld};
+#[doc(hidden)]
 pub use generation::{AddedGeneration, add_generation};
 #[doc(hidden)]
-pub use rdb::{RdbDialect, RdbPiece};
-#[doc(hidden)]
-pub use remote::RemoteCopy;
+pub use remote::{RemoteCopy, RemoteExport};
 #[doc(hidden)]
 pub use take::{Received, TakeOptions, take_with};
 pub use take::{TakeError, Taken, take};
@@ -51,6 +54,9 @@ const LOG_TARGET: &str = "kelp_server::ports::backup";
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.
 const COPIES_MAX: usize = 4;
+
+/// The same for exports. They count apart, so that users who may only read cannot keep backups out.
+const EXPORTS_MAX: usize = 16;
 
 /// A copy expires after this long without a request.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
@@ -124,7 +130,7 @@ impl Wanted {
 
 /// The steps for shards, and those that read a copy in another form than its files. Older nodes
 /// refuse them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[doc(hidden)]
 pub enum CopyStep {
@@ -135,11 +141,20 @@ pub enum CopyStep {
     History {
         copy: u64,
     },
-    /// A piece of an RDB file. They are numbered from 0, and are read in order.
-    Rdb {
+    /// Pins the state for an export.
+    BeginExport {
+        wanted: Wanted,
+        request: ExportRequest,
+    },
+    /// A piece of its RDB file. They are numbered from 0, and are read in order.
+    Export {
         copy: u64,
-        dialect: RdbDialect,
         piece: u64,
+        request: ExportRequest,
+    },
+    /// Releases an export.
+    EndExport {
+        copy: u64,
     },
 }
 
@@ -166,8 +181,11 @@ pub(crate) struct BackupService {
 struct Copying {
     files: PinnedVersion,
     heard: Monotonic,
-    /// Whether it has all acknowledged writes. Only then does it count as the last backup.
+    /// Whether it is a backup with all acknowledged writes. Only then does it count as the last one.
     is_current: bool,
+    revision: u64,
+    /// Set for an export.
+    export: Option<ExportRequest>,
     rdb: Option<Arc<Mutex<RdbFile>>>,
 }
 
@@ -179,8 +197,13 @@ impl BackupService {
         })
     }
 
-    /// Executes one step and returns the reply.
-    pub(crate) async fn serve(self: &Arc<Self>, step: Bytes, deadline: Duration) -> Answer {
+    /// Executes one step and returns the reply. An export that it begins lacks `withheld`.
+    pub(crate) async fn serve(
+        self: &Arc<Self>,
+        step: Bytes,
+        withheld: DataKinds,
+        deadline: Duration,
+    ) -> Answer {
         if let Some(wanted) = Wanted::decode(&step) {
             return self.begin(wanted, deadline).await;
         }
@@ -190,11 +213,27 @@ impl BackupService {
                 return Ok(json.expect("texts and numbers are JSON").into());
             }
             Ok(CopyStep::History { copy }) => return self.history(copy).await,
-            Ok(CopyStep::Rdb {
+            Ok(CopyStep::BeginExport { wanted, request }) => {
+                return self.begin_export(wanted, request, withheld, deadline).await;
+            }
+            Ok(CopyStep::Export {
                 copy,
-                dialect,
                 piece,
-            }) => return Ok(self.read_rdb(copy, dialect, piece).await?.encode()),
+                request,
+            }) => {
+                // The rights were checked for this request.
+                if !self.with_copy(copy, |copying| copying.export == Some(request))? {
+                    let text = "the copy was begun for another request";
+                    return Err((Status::BadRequest, text.to_owned()));
+                }
+                return Ok(export::encode_piece(&self.read_rdb(copy, piece).await?));
+            }
+            Ok(CopyStep::EndExport { copy }) => {
+                if self.with_copy(copy, |copying| copying.export.is_some()) == Ok(true) {
+                    self.release(copy);
+                }
+                return Ok(Bytes::new());
+            }
             Ok(CopyStep::BeginShard(_)) | Err(_) => {}
         }
         let is_complete = is_complete(&step);
@@ -216,7 +255,34 @@ impl BackupService {
     }
 
     pub(crate) async fn begin(self: &Arc<Self>, wanted: Wanted, deadline: Duration) -> Answer {
-        check_capacity(&lock(&self.copies))?;
+        self.begin_copy(wanted, None, deadline).await
+    }
+
+    async fn begin_export(
+        self: &Arc<Self>,
+        wanted: Wanted,
+        request: ExportRequest,
+        withheld: DataKinds,
+        deadline: Duration,
+    ) -> Answer {
+        let options = RdbOptions {
+            dialect: request.dialect,
+            selection: request.selection.clone(),
+            withheld,
+            ..RdbOptions::default()
+        };
+        let answer = self.begin_copy(wanted, Some(request), deadline).await?;
+        self.open_rdb(answer.clone().get_u64(), options)?;
+        Ok(answer)
+    }
+
+    async fn begin_copy(
+        self: &Arc<Self>,
+        wanted: Wanted,
+        export: Option<ExportRequest>,
+        deadline: Duration,
+    ) -> Answer {
+        check_capacity(&lock(&self.copies), export.is_some())?;
         let raft = &self.parts.raft;
         let (state, is_current) = match wanted.stale {
             None => (raft.pin_state(deadline).await, true),
@@ -229,7 +295,7 @@ impl BackupService {
         };
         let state = state.map_err(|error| refusal(&error))?;
         shards::check_pinned(raft.shard_state().as_deref(), wanted.part)?;
-        self.offer(state, is_current)
+        self.offer(state, is_current && export.is_none(), export)
     }
 
     /// Returns whether this node has all acknowledged writes now. Fails if its state is too old.
@@ -274,7 +340,12 @@ impl BackupService {
     }
 
     /// Keeps `state` for the reads of a copy, and returns its number and description.
-    fn offer(self: &Arc<Self>, state: PinnedState, is_current: bool) -> Answer {
+    fn offer(
+        self: &Arc<Self>,
+        state: PinnedState,
+        is_current: bool,
+        export: Option<ExportRequest>,
+    ) -> Answer {
         let backup = Backup {
             owner: self.parts.cluster.get(),
             taken: self.parts.clock.wall(),
@@ -286,12 +357,14 @@ impl BackupService {
             files: state.files,
             heard: self.parts.clock.monotonic(),
             is_current,
+            revision: backup.revision,
+            export,
             rdb: None,
         };
         {
             let mut copies = lock(&self.copies);
             // Others may have begun meanwhile.
-            check_capacity(&copies)?;
+            check_capacity(&copies, copying.export.is_some())?;
             copies.insert(number, copying);
         }
         task::spawn(expire_idle(Arc::downgrade(self), number));
@@ -309,17 +382,29 @@ impl BackupService {
         drop(released);
     }
 
+    /// Begins an RDB file of a copy, instead of any earlier one. It gets the copy's revision.
+    pub(crate) fn open_rdb(&self, copy: u64, options: RdbOptions) -> Result<(), (Status, String)> {
+        self.with_copy(copy, |copying| {
+            let (state, revision) = (StateView::new(copying.files.view()), copying.revision);
+            let file = RdbFile::new(
+                state,
+                RdbOptions {
+                    revision,
+                    ..options
+                },
+            );
+            copying.rdb = Some(Arc::new(Mutex::new(file)));
+        })
+    }
+
     pub(crate) async fn read_rdb(
         &self,
         copy: u64,
-        dialect: RdbDialect,
         piece: u64,
     ) -> Result<RdbPiece, (Status, String)> {
-        let file = self.with_copy(copy, |copying| {
-            let state = StateView::new(copying.files.view());
-            let new = || Arc::new(Mutex::new(RdbFile::new(state, dialect)));
-            Arc::clone(copying.rdb.get_or_insert_with(new))
-        })?;
+        let file = self.with_copy(copy, |copying| copying.rdb.clone())?;
+        let file =
+            file.ok_or_else(|| (Status::BadRequest, "the copy has no RDB file".to_owned()))?;
         self.on_disk(move || lock(&file).read(piece)).await
     }
 
@@ -350,7 +435,7 @@ impl BackupService {
             take(copying)
         });
         taken.ok_or_else(|| {
-            let text = "this node does not know the backup any more: begin it again";
+            let text = "this node does not know the backup or export any more: begin it again";
             (Status::BadRequest, text.to_owned())
         })
     }
@@ -379,11 +464,22 @@ fn is_complete(step: &[u8]) -> bool {
     step.is_ok_and(|step| step.end.complete.unwrap_or(true))
 }
 
-fn check_capacity(copies: &SmallMap<u64, Copying>) -> Result<(), (Status, String)> {
-    if copies.len() < COPIES_MAX {
+fn check_capacity(
+    copies: &SmallMap<u64, Copying>,
+    is_export: bool,
+) -> Result<(), (Status, String)> {
+    let (count_max, name) = if is_export {
+        (EXPORTS_MAX, "exports")
+    } else {
+        (COPIES_MAX, "backups")
+    };
+    let alike = copies
+        .values()
+        .filter(|own| own.export.is_some() == is_export);
+    if alike.count() < count_max {
         return Ok(());
     }
-    let text = format!("{COPIES_MAX} backups are being taken from this node already");
+    let text = format!("{count_max} {name} are being taken from this node already");
     Err((Status::Overloaded, text))
 }
 

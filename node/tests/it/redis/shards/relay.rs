@@ -222,6 +222,8 @@ fn exports_have_all_shards_and_imports_reach_them() {
         .with_endpoints(&cluster.nodes[1].member.client)
         .with_long_timeout();
     kelp.check("export all.rdb", 0, "exported 2 shards: 32 keys");
+    let lines = kelp.succeeds("export --format jsonl --database 0 --without functions");
+    assert!(lines.lines().is_sorted() && lines.lines().count() == 31);
     kelp.succeeds("export all.jsonl");
     for file in ["all.jsonl", "all.rdb"] {
         kelp.succeeds("redis FUNCTION FLUSH");
@@ -229,8 +231,8 @@ fn exports_have_all_shards_and_imports_reach_them() {
         plain.check("DBSIZE; FUNCTION LIST", ":0; []");
         kelp.succeeds(&format!("import {file}"));
         plain.check(
-            "KEYS *; LRANGE a 0 -1",
-            &format!("[a {}]; [1 2]", keys.join(" ")),
+            "KEYS *; LRANGE a 0 -1; FCALL seven 1 a",
+            &format!("[a {}]; [1 2]; :7", keys.join(" ")),
         );
     }
     kelp.succeeds("del --prefix key:");

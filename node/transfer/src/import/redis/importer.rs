@@ -22,6 +22,7 @@ use super::expiry::Hold;
 use super::fingerprint::Fingerprint;
 use super::resp::Counted;
 use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
+use crate::import::RaiseRevisions;
 use crate::import::progress::counted;
 
 /// The usual replies of this many commands fit the 64 KiB that the cluster keeps for a retry.
@@ -38,6 +39,8 @@ pub(super) struct Importer<'a> {
     /// The one database to import, if the address names one.
     pub(super) only_database: Option<u8>,
     pub(super) hold: Option<Hold>,
+    /// `None` for a cluster without revisions, as in tests.
+    pub(super) raise_revisions: Option<RaiseRevisions>,
     pub(super) key_count: u64,
     pub(super) command_count: u64,
     /// Bytes of the current input that were read.
@@ -104,6 +107,7 @@ impl<'a> Importer<'a> {
             databases,
             only_database: None,
             hold: None,
+            raise_revisions: None,
             key_count: 0,
             command_count: 0,
             position: Rc::default(),

@@ -4,7 +4,8 @@ use std::io::Read;
 
 use bytes::Bytes;
 use kelp_redis::rdb::{
-    ARRAY_TYPE_NAME, Decoder, Element, Format, RdbFile, Section, encode_payload, unseal,
+    ARRAY_TYPE_NAME, Decoder, Element, Format, REVISION_PROPERTY, RdbFile, Section, encode_payload,
+    unseal,
 };
 use kelp_redis::{Kind, PendingImage, StreamId};
 use kelp_wire::VALUE_BYTES_MAX;
@@ -57,6 +58,7 @@ impl Importer<'_> {
                 Section::Property(name, value) => match &name[..] {
                     b"aof-base" | b"aof-preamble" if value == "1" => self.hold_expiry()?,
                     b"repl-stream-db" => stream_database = number(&value).unwrap_or(0),
+                    REVISION_PROPERTY => self.follow_revision(&value),
                     b"lua" => self.write(0, command!["SCRIPT", "LOAD", value])?,
                     _ => {}
                 },
@@ -78,6 +80,21 @@ impl Importer<'_> {
             }
         }
         self.flush().map(|()| stream_database)
+    }
+
+    /// A file of Kelp has the highest revision of each shard before its keys.
+    fn follow_revision(&mut self, text: &[u8]) {
+        let raised = match (&self.raise_revisions, number(text)) {
+            (None, _) => return,
+            (Some(raise), Some(revision)) => raise(revision).map_err(|failure| failure.message),
+            (Some(_), None) => Err("that is not a number".to_owned()),
+        };
+        if let Err(cause) = raised {
+            self.report(format!(
+                "fencing tokens may fall, because the revisions are not raised above {}: {cause}",
+                kelp_redis::arguments::shown(text)
+            ));
+        }
     }
 
     /// Imports the result of DUMP.

@@ -167,6 +167,7 @@ impl Table {
         let expires = self.header.expires.map(|index| self.row.field(index));
         let expires = expires.filter(|time| !time.is_empty());
         Ok(Record {
+            database: 0,
             key: key.to_vec(),
             value: value.to_vec(),
             expires_ms: expires.map(parse_time).transpose()?,

@@ -9,7 +9,8 @@ use crate::arguments::{keyword, next};
 use crate::layout::join;
 use crate::number::parse_integer;
 use crate::{
-    ClaimWait, Context, EPOCH_FEATURES, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
+    ClaimWait, Context, EPOCH_FEATURES, Error, MIGRATION_FEATURES, RELEASE_0_3_FEATURES, Reply,
+    Result, StreamId,
 };
 
 /// The default and the largest COUNT of XAUTOCLAIM, as in Redis.
@@ -28,7 +29,7 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         .collect();
     let (mut claim, now) = (Claim::new(context, &arguments[3]), context.unix_millis());
     let (mut is_forced, mut last_id, mut at) = (false, StreamId::MIN, None);
-    let mut claims_deleted = false;
+    let (mut claims_deleted, mut releases, mut consumer_times) = (false, false, None);
     let mut rest = arguments[5 + ids.len()..].iter();
     while let Some(name) = rest.next() {
         let unknown = || Error::new(join(&[b"ERR Unrecognized XCLAIM option '", name, b"'"]));
@@ -40,6 +41,12 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             b"deleted" if context.has_features(EPOCH_FEATURES) => {
                 (claims_deleted, claim.is_id_only) = (true, true);
             }
+            // So are these two. They restore what XNACK has done, and when a consumer has read.
+            b"released" if context.has_features(MIGRATION_FEATURES) => releases = true,
+            b"consumertimes" if context.has_features(MIGRATION_FEATURES) => {
+                let mut time = || number(value()?, "CONSUMERTIMES option");
+                consumer_times = Some((time()?.max(0).unsigned_abs(), time()?.try_into().ok()));
+            }
             b"idle" => at = now.checked_sub(number(value()?, "IDLE option")?.max(0).unsigned_abs()),
             b"time" => at = number(value()?, "TIME option")?.try_into().ok(),
             b"retrycount" => claim.count = number(value()?, "RETRYCOUNT option")?.try_into().ok(),
@@ -49,6 +56,9 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     }
     claim.at = at.map_or(now, |at| at.min(now));
     group.last_id = group.last_id.max(last_id);
+    if releases {
+        return release(context, &stream, group, &ids, claim.count.unwrap_or(0));
+    }
     claim.begin(context, &stream, &mut group)?;
     let mut claimed = Vec::new();
     for id in ids {
@@ -66,8 +76,33 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             _ => {}
         }
     }
+    if let Some(times) = consumer_times {
+        let consumer = group.consumer(context, claim.owner)?;
+        (consumer.seen_at, consumer.active_at) = times;
+    }
     group.save(context)?;
     Ok(Reply::Array(claimed))
+}
+
+/// Makes ids pending without an owner, also those of deleted entries.
+fn release(
+    context: &mut Context<'_>,
+    stream: &Stream,
+    mut group: Group,
+    ids: &[StreamId],
+    delivery_count: u64,
+) -> Result<Reply> {
+    let mut released = Vec::new();
+    for id in ids.iter().copied().filter(|id| *id <= stream.last_id) {
+        let (old, new) = (
+            group.delivery(context, id)?,
+            Delivery::released(id, delivery_count),
+        );
+        group.assign(context, old.as_ref(), &new)?;
+        released.push(id.reply());
+    }
+    group.save(context)?;
+    Ok(Reply::Array(released))
 }
 
 pub(super) fn xautoclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -1,5 +1,5 @@
 //! Writes a stream into an RDB file, a page at a time. The result is that of DUMP, but for
-//! the [`SizeForm`].
+//! what the [`Dialect`] changes: some sizes, and the list of the entries that XNACK has released.
 
 use std::collections::VecDeque;
 
@@ -8,17 +8,22 @@ use bytes::{BufMut, Bytes};
 use super::delivery::Delivery;
 use super::group::{Consumer, Group};
 use super::id::{ALL, Ids};
+use super::idempotence::{DEFAULT_SETTINGS, Producers};
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::rdb::{
-    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, SizeForm, Tally, put_id, put_length, put_node,
+    Dialect, NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, RdbTotals, put_id, put_length, put_node,
     put_raw_id, put_string,
 };
 use crate::{Context, Direction, Result, StreamId};
 
 pub(crate) struct StreamExport {
     stream: Stream,
-    form: SizeForm,
+    dialect: Dialect,
+    /// Whether it is written as type 27, in which each group lists its released entries.
+    lists_released: bool,
+    /// What XCFGSET has set. Type 27 has that too.
+    pub(crate) settings: Option<[u64; 2]>,
     stage: Stage,
     /// The ids that the stage has not visited.
     ids: Ids,
@@ -26,7 +31,7 @@ pub(crate) struct StreamExport {
     groups: VecDeque<Group>,
     consumers: VecDeque<Consumer>,
     /// The pending entries of that group whose owner has an empty name, or that XNACK has released.
-    /// They are written as those of a consumer with an empty name.
+    /// They are written as those of a consumer with an empty name. Type 27 counts only released ones.
     unnamed_count: u64,
 }
 
@@ -39,13 +44,23 @@ enum Stage {
     Unnamed,
     Consumer,
     Owned,
+    Released,
 }
 
 impl StreamExport {
-    pub(crate) fn new(collection: Collection, form: SizeForm) -> Result<Self> {
+    pub(crate) fn new(
+        context: &Context<'_>,
+        collection: Collection,
+        dialect: Dialect,
+    ) -> Result<Self> {
+        let stream = Stream::decode(collection.into())?;
+        let settings = Producers::open(context, &stream)?.settings();
         Ok(Self {
-            stream: Stream::decode(collection.into())?,
-            form,
+            lists_released: dialect == Dialect::Redis8_8
+                && (settings.is_some() || has_released(context, &stream)?),
+            settings,
+            stream,
+            dialect,
             stage: Stage::CountNodes(0),
             ids: ALL,
             groups: VecDeque::new(),
@@ -54,12 +69,16 @@ impl StreamExport {
         })
     }
 
+    pub(crate) fn type_number(&self) -> u8 {
+        if self.lists_released { 27 } else { 21 }
+    }
+
     /// Returns whether more follows.
     pub(crate) fn write_next(
         &mut self,
         context: &Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut Tally,
+        totals: &mut RdbTotals,
     ) -> Result<bool> {
         let stage = self.stage;
         let next = match stage {
@@ -74,6 +93,13 @@ impl StreamExport {
             Stage::Nodes => self.write_node(context, out, totals)?,
             Stage::Group => {
                 let Some(group) = self.groups.front() else {
+                    if self.lists_released {
+                        let [seconds, size] = self.settings.unwrap_or(DEFAULT_SETTINGS);
+                        // No producers, and their two counters. Kelp has only hashes of their names.
+                        for number in [seconds, size, 0, 0, 0] {
+                            put_length(out, number);
+                        }
+                    }
                     return Ok(false);
                 };
                 put_string(out, &group.row.name);
@@ -83,7 +109,7 @@ impl StreamExport {
                 (self.consumers, self.unnamed_count) = (group.consumers(context)?.into(), 0);
                 Some(Stage::Pending)
             }
-            Stage::Pending => self.write_pending(context, out)?,
+            Stage::Pending => self.write_pending(context, out, totals)?,
             Stage::Unnamed => {
                 let page = self.next_deliveries(context, false)?;
                 let unnamed = page.iter().filter(|delivery| delivery.owner.is_empty());
@@ -93,6 +119,9 @@ impl StreamExport {
             Stage::Consumer => Some(if let Some(consumer) = self.consumers.front() {
                 put_consumer(out, Some(consumer), consumer.pending.count);
                 Stage::Owned
+            } else if self.lists_released {
+                put_length(out, self.unnamed_count);
+                Stage::Released
             } else {
                 self.groups.pop_front();
                 Stage::Group
@@ -105,6 +134,13 @@ impl StreamExport {
                 self.consumers.pop_front_if(|_| page.is_empty());
                 page.is_empty().then_some(Stage::Consumer)
             }
+            Stage::Released => {
+                let page = self.next_deliveries(context, false)?;
+                let released = page.iter().filter(|own| own.consumer().is_none());
+                released.for_each(|delivery| put_raw_id(out, delivery.id));
+                self.groups.pop_front_if(|_| page.is_empty());
+                page.is_empty().then_some(Stage::Group)
+            }
         };
         if let Some(stage) = next {
             (self.stage, self.ids) = (stage, ALL);
@@ -116,7 +152,7 @@ impl StreamExport {
         &mut self,
         context: &Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut Tally,
+        totals: &mut RdbTotals,
     ) -> Result<Option<Stage>> {
         let mut entries = Vec::new();
         for (id, value) in self.next_node(context)? {
@@ -124,7 +160,7 @@ impl StreamExport {
         }
         if !entries.is_empty() {
             let node: Vec<_> = entries.iter().map(|(id, fields)| (*id, fields)).collect();
-            totals.has_version_specific_stream |= put_node(out, &node, self.form);
+            totals.has_version_specific_stream |= put_node(out, &node, self.dialect.size_form());
             return Ok(None);
         }
         let stream = &self.stream;
@@ -138,18 +174,30 @@ impl StreamExport {
         Ok(Some(Stage::Group))
     }
 
-    fn write_pending(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<Option<Stage>> {
+    fn write_pending(
+        &mut self,
+        context: &Context<'_>,
+        out: &mut Vec<u8>,
+        totals: &mut RdbTotals,
+    ) -> Result<Option<Stage>> {
         let page = self.next_deliveries(context, false)?;
         for delivery in &page {
             put_raw_id(out, delivery.id);
             out.put_u64_le(delivery.consumer().map_or(0, |_| delivery.at));
             put_length(out, delivery.count);
-            self.unnamed_count += u64::from(delivery.owner.is_empty());
+            let is_released = delivery.consumer().is_none();
+            if self.lists_released {
+                self.unnamed_count += u64::from(is_released);
+            } else {
+                self.unnamed_count += u64::from(delivery.owner.is_empty());
+                // An export recognises them by the time 0.
+                totals.lost_releases += u64::from(is_released && self.dialect != Dialect::Records);
+            }
         }
         if !page.is_empty() {
             return Ok(None);
         }
-        if self.unnamed_count == 0 {
+        if self.unnamed_count == 0 || self.lists_released {
             put_length(out, self.consumers.len() as u64);
             return Ok(Some(Stage::Consumer));
         }
@@ -191,6 +239,17 @@ impl StreamExport {
         }
         Ok(page)
     }
+}
+
+fn has_released(context: &Context<'_>, stream: &Stream) -> Result<bool> {
+    for group in Group::all(context, stream)? {
+        let consumers = group.consumers(context)?;
+        let owned: u64 = consumers.iter().map(|own| own.pending.count).sum();
+        if owned < group.pending.count {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn put_consumer(out: &mut Vec<u8>, consumer: Option<&Consumer>, pending_count: u64) {

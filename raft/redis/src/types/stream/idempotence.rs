@@ -38,6 +38,8 @@ const SLOTS: Setting = Setting {
     default: 100,
 };
 
+pub(super) const DEFAULT_SETTINGS: [u64; 2] = [SECONDS.default, SLOTS.default];
+
 /// A new producer checks so many others. Where producers come and go, about one in this number is
 /// then expired.
 const CHECKED_PRODUCERS: usize = 4;
@@ -180,6 +182,11 @@ impl Producers {
             producers.duplicate_count = take_count(&mut row)?;
         }
         Ok(producers)
+    }
+
+    /// The duration and the size that XCFGSET has set, unless they are the defaults.
+    pub(super) fn settings(&self) -> Option<[u64; 2]> {
+        Some([self.seconds, self.slot_count]).filter(|own| *own != DEFAULT_SETTINGS)
     }
 
     /// The entry that a message has added, if it is still remembered.

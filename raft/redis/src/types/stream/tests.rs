@@ -289,6 +289,26 @@ fn ids_of_any_length_are_written_in_full() {
 }
 
 #[test]
+fn xclaim_restores_released_ids_and_the_times_of_consumers_from_feature_version_23() {
+    let mut server = Server::new();
+    server.run_each("xadd s # f v", 1..=2);
+    server.check_lines("xgroup create s g 0 => +OK\nxdel s 1 => :1");
+    let release = "xclaim s g c 0 1 2 3 retrycount 7 released";
+    let times = "xclaim s g c 0 consumertimes 5 -1";
+    server.features = crate::MIGRATION_FEATURES - 1;
+    server.check(release, "-ERR Unrecognized XCLAIM option 'released'");
+    server.check(times, "-ERR Unrecognized XCLAIM option 'consumertimes'");
+    server.features = crate::MIGRATION_FEATURES;
+    server.check(release, "*2 $3 1-0 $3 2-0");
+    server.check("xinfo consumers s g", "*0");
+    server.check(times, "*0");
+    let payload = server.bulk("dump s");
+    let consumer = [&b"\x01c"[..], &5_u64.to_le_bytes(), &[0xFF; 8]].concat();
+    assert!(payload.windows(consumer.len()).any(|part| part == consumer));
+    server.check("xack s g 1 2 3", ":2");
+}
+
+#[test]
 fn xclaim_takes_the_ids_of_deleted_entries_from_feature_version_17() {
     let mut server = Server::new();
     server.run_each("xadd s # f v", 1..=2);

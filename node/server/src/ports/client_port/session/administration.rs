@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::acl::{Action, Rights};
+use kelp_redis::rdb::{DataKinds, Selection};
 use kelp_wire::Status;
 use tokio::time::timeout;
 
@@ -21,7 +22,7 @@ use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::{PortContext, VisibleKeys, hide_slow_keys};
 use crate::ports::services::Services;
 use crate::ports::services::administration::{self, AccessRequest, answer_of};
-use crate::ports::services::backup::{PIECE_BYTES_MAX, Wanted, check_backup};
+use crate::ports::services::backup::{CopyStep, PIECE_BYTES_MAX, Wanted, check_backup, withheld};
 use crate::ports::services::members::{Answer, ChangeRequest};
 
 /// Lets a backup step report its own timeout, which names the cause. Only a slow disk outlasts it.
@@ -106,8 +107,10 @@ pub(super) fn backup(
     let step = Bytes::copy_from_slice(step);
     job(mark, async move {
         let port = &services.port;
-        let wanted = Wanted::decode(&step);
-        if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
+        let (wanted, mut withheld) = (Wanted::decode(&step), DataKinds::default());
+        if let Ok(CopyStep::BeginExport { request, .. }) = serde_json::from_slice(&step) {
+            withheld = admit_export(port, actor, &caller, &request.selection)?;
+        } else if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
             tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
             let recorded = port.access.record(actor, &check_backup, "backup").await;
             recorded.map_err(|error| unrecorded(port, actor, error))?;
@@ -124,10 +127,27 @@ pub(super) fn backup(
             .await
             .ok_or_else(busy)?;
         let deadline = deadline_of(deadline);
-        let step = services.backups.serve(step, deadline);
+        let step = services.backups.serve(step, withheld, deadline);
         let late = |_| (Status::Unavailable, LaneRefusal::LateDisk.text().to_owned());
         timeout(deadline + STEP_MARGIN, step).await.map_err(late)?
     })
+}
+
+/// Records an export, and returns what it must not have.
+fn admit_export(
+    port: &PortContext,
+    actor: Actor,
+    caller: &Caller,
+    selection: &Selection,
+) -> Result<DataKinds, Refusal> {
+    let rights = port.access.rights_of(actor);
+    let rights = rights.map_err(|refusal| unrecorded(port, actor, refusal.into()))?;
+    tracing::info!(target: AUDIT_TARGET, by = %caller, "a client exports");
+    // Audit records are few. Users who may only read, and small exports, must not displace them.
+    if check_backup(&rights).is_ok() && selection.prefix.is_empty() {
+        port.access.note(actor, "export");
+    }
+    Ok(withheld(&rights, selection))
 }
 
 fn job(mark: RequestMark, value: impl Future<Output = Served> + Send + 'static) -> Job {

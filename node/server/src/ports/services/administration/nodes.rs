@@ -11,7 +11,7 @@ use crate::replica::features;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// The time for a majority to answer: a few elections.
-const CLUSTER_TIME_MAX: Duration = Duration::from_secs(2);
+pub(super) const CLUSTER_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Returns the feature version of the cluster.
 pub(super) async fn finish_upgrade(access: &Access, actor: Actor) -> Result<u32, AccessError> {
@@ -93,7 +93,7 @@ pub(super) async fn relate(access: &Access, position: &[u8]) -> Result<Related, 
     })
 }
 
-async fn on_disk<T: Send + 'static, E: ToString>(
+pub(super) async fn on_disk<T: Send + 'static, E: ToString>(
     access: &Access,
     read: impl FnOnce(&Raft) -> Result<T, E> + Send + 'static,
 ) -> Result<T, AccessError> {
@@ -109,6 +109,6 @@ async fn on_disk<T: Send + 'static, E: ToString>(
         .map_err(AccessError::Unavailable)
 }
 
-fn no_leader() -> AccessError {
+pub(super) fn no_leader() -> AccessError {
     AccessError::Unavailable("no leader is known".to_owned())
 }

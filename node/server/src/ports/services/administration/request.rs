@@ -56,6 +56,11 @@ pub enum AccessRequest {
     Certs(super::CertsRequest),
     /// Raises the feature version although it is held, and returns that version as a number.
     FinishUpgrade,
+    /// Makes all later revisions of the node's shard higher, and returns whether they were not.
+    RaiseRevisions {
+        /// The highest revision of an imported file.
+        above: u64,
+    },
     /// Returns the [`NodeStanding`] of a node id.
     Standing {
         /// The node id.

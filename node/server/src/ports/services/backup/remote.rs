@@ -2,11 +2,13 @@
 
 use bytes::{Buf, Bytes};
 use kelp_client::{Client, ClientError, Status};
+use kelp_redis::rdb::RdbPiece;
 use kelp_storage::Backup;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{BackupStep, CopyStep, RdbDialect, RdbPiece, TakeError, Wanted};
+use super::export::decode_piece;
+use super::{BackupStep, CopyStep, ExportRequest, TakeError, Wanted};
 use crate::ports::services::shards::ShardsReport;
 
 /// A copy that has begun. It expires after a minute without a request.
@@ -35,16 +37,15 @@ impl<'a> RemoteCopy<'a> {
             None => None,
         };
         // The ordinary backup of an older node is no older than allowed.
-        let mut answer = match answer {
+        let answer = match answer {
             Some(answer) => answer,
             None => request(client, BackupStep::Begin).await?,
         };
-        let too_short = |_| TakeError::NotUnderstood("the answer is too short");
-        let copy = answer.try_get_u64().map_err(too_short)?;
+        let (copy, backup) = decode_begun(answer)?;
         Ok(Self {
             client,
             copy,
-            backup: Backup::decode(&answer).map_err(TakeError::NotUnderstood)?,
+            backup,
         })
     }
 
@@ -54,35 +55,66 @@ impl<'a> RemoteCopy<'a> {
         request(self.client, BackupStep::Read { copy, file, offset }).await
     }
 
-    /// The piece of an RDB file with this 0-based number; `None` if the node is too old for that.
-    pub async fn read_rdb(
-        &self,
-        dialect: RdbDialect,
-        piece: u64,
-    ) -> Result<Option<RdbPiece>, TakeError> {
-        let copy = self.copy;
-        let step = CopyStep::Rdb {
-            copy,
-            dialect,
-            piece,
-        };
-        let answer = request(self.client, step).await;
-        let answer = if piece == 0 {
-            if_known(answer)?
-        } else {
-            Some(answer?)
-        };
-        let too_short = || TakeError::NotUnderstood("the answer is too short");
-        let decoded = answer.map(|answer| RdbPiece::decode(answer).ok_or_else(too_short));
-        decoded.transpose()
-    }
-
     /// Releases the copy. `is_backup` makes it the node's last backup.
     pub async fn end(self, is_backup: bool) {
         let end = json!({"end": {"copy": self.copy, "complete": is_backup}});
         // Best effort: the copy expires anyway.
         drop(request(self.client, end).await);
     }
+}
+
+/// An export that has begun. It expires after a minute without a request.
+pub struct RemoteExport {
+    client: Client,
+    copy: u64,
+    request: ExportRequest,
+    /// The highest revision of its state.
+    pub revision: u64,
+}
+
+impl RemoteExport {
+    /// Pins the state of the single node of `client`; `None` if the node is too old for that.
+    pub async fn begin(
+        client: Client,
+        wanted: Wanted,
+        export: &ExportRequest,
+    ) -> Result<Option<Self>, TakeError> {
+        let step = CopyStep::BeginExport {
+            wanted,
+            request: export.clone(),
+        };
+        let begun = if_known(request(&client, step).await)?.map(decode_begun);
+        Ok(begun.transpose()?.map(|(copy, backup)| Self {
+            client,
+            copy,
+            request: export.clone(),
+            revision: backup.revision,
+        }))
+    }
+
+    /// The piece with this 0-based number: the next one, or the last again.
+    pub async fn read(&self, piece: u64) -> Result<RdbPiece, TakeError> {
+        let step = CopyStep::Export {
+            copy: self.copy,
+            piece,
+            request: self.request.clone(),
+        };
+        let answer = request(&self.client, step).await?;
+        decode_piece(answer).ok_or(TakeError::NotUnderstood("a piece of the export"))
+    }
+
+    /// Releases the state, which otherwise expires.
+    pub async fn end(&self) {
+        drop(request(&self.client, CopyStep::EndExport { copy: self.copy }).await);
+    }
+}
+
+/// The number and the description of a new copy.
+fn decode_begun(mut answer: Bytes) -> Result<(u64, Backup), TakeError> {
+    let too_short = |_| TakeError::NotUnderstood("the answer is too short");
+    let copy = answer.try_get_u64().map_err(too_short)?;
+    let backup = Backup::decode(&answer).map_err(TakeError::NotUnderstood)?;
+    Ok((copy, backup))
 }
 
 /// `None` if the node does not know the step.

@@ -1,7 +1,8 @@
 //! REPLCONF and SYNC, with which `redis-cli --rdb` takes all data as an RDB file.
 //!
 //! The file is sent as Redis sends one without a disk: between `$EOF:` with a random mark, and that
-//! mark again. The next piece is read only when the client has taken most of the last.
+//! mark again. It has the oldest version that holds the data exactly, which a first pass finds.
+//! The next piece is read only when the client has taken most of the last.
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
+use kelp_redis::rdb::{Dialect, RdbOptions, RdbPiece, RdbTotals};
 
 use super::NodeCommands;
 use crate::ports::failure::{Failure, Result};
@@ -16,9 +18,11 @@ use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::saves::record_backup;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::timeouts::DEADLINE;
-use crate::ports::services::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
+use crate::ports::services::backup::{BackupService, Wanted};
 
 const NO_REPLICAS: &str = "ERR SYNC only serves `redis-cli --rdb` of Redis 6.2 or later; a Redis replica cannot follow Kelp";
+
+const HIGH_DATABASES: &str = "ERR a database from 16 on has keys, and Redis would not load them; `kelp export --format jsonl` keeps all, and `kelp export FILE.rdb --database 0-15` the others";
 
 /// What REPLCONF has set, and the file that is being sent.
 #[derive(Default)]
@@ -73,7 +77,9 @@ impl Rdb {
             let backups = Arc::clone(&context.services.backups);
             let begun = backups.begin(Wanted::default(), DEADLINE).await;
             let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;
-            Ok(PinnedCopy(backups, begun.get_u64()))
+            let copy = PinnedCopy(backups, begun.get_u64());
+            let dialect = exact_dialect(copy.survey().await?)?;
+            copy.open(dialect, false).map(|()| copy)
         };
         parts.alone(mark, begun, move |parts, copy| match copy {
             Ok(copy) => {
@@ -102,7 +108,7 @@ impl Rdb {
         };
         let read = async move {
             let PinnedCopy(backups, copy) = &transfer.copy;
-            let piece = backups.read_rdb(*copy, RdbDialect::Common, transfer.next_piece);
+            let piece = backups.read_rdb(*copy, transfer.next_piece);
             (piece.await.map_err(|(_, text)| text), transfer)
         };
         parts.spawn(read.boxed(), |parts, (piece, transfer)| match piece {
@@ -127,33 +133,56 @@ fn wait_for_client(parts: &mut Parts, transfer: Box<Transfer>) {
 }
 
 fn send_piece(parts: &mut Parts, piece: RdbPiece, mut transfer: Box<Transfer>) {
-    parts
-        .replies
-        .memory
-        .output
-        .append(BytesMut::from(piece.bytes));
-    if !piece.is_last {
+    if let RdbPiece::Bytes(bytes) = piece {
+        parts.replies.memory.output.append(BytesMut::from(bytes));
         transfer.next_piece += 1;
         return wait_for_client(parts, transfer);
-    }
-    let fields = piece.totals.lost_field_ttls;
-    if fields > 0 {
-        tracing::warn!(
-            fields,
-            "hash fields have no TTL in this RDB file; `kelp export --rdb-for` keeps them"
-        );
-    }
-    if piece.has_version_specific_stream {
-        tracing::warn!(
-            "Redis 8.8 and Valkey 9.1 cannot read a stream of this RDB file; use `kelp export --rdb-for`"
-        );
     }
     parts.order.end_task();
     parts.answer_copy(transfer.mark, transfer.copy.end_mark().as_bytes());
     parts.connection.client.quit();
 }
 
+/// The dialect without the losses of [`Dialect::Common`]. A server that cannot read it refuses its version.
+fn exact_dialect(common: RdbTotals) -> Result<Dialect> {
+    if common.lost_keys > 0 {
+        Err(Failure::of(HIGH_DATABASES))
+    } else if common.has_version_specific_stream
+        || common.lost_releases > 0
+        || common.lost_stream_settings > 0
+    {
+        Ok(Dialect::Redis8_8)
+    } else if common.lost_field_ttls > 0 {
+        Ok(Dialect::Redis)
+    } else {
+        Ok(Dialect::Common)
+    }
+}
+
 impl PinnedCopy {
+    fn open(&self, dialect: Dialect, is_survey: bool) -> Result<()> {
+        let options = RdbOptions {
+            dialect,
+            is_survey,
+            ..RdbOptions::default()
+        };
+        let opened = self.0.open_rdb(self.1, options);
+        opened.map_err(|(_, text)| Failure::unavailable(text))
+    }
+
+    /// What [`Dialect::Common`] would lose.
+    async fn survey(&self) -> Result<RdbTotals> {
+        self.open(Dialect::Common, true)?;
+        let mut number = 0;
+        loop {
+            let piece = self.0.read_rdb(self.1, number).await;
+            match piece.map_err(|(_, text)| Failure::unavailable(text))? {
+                RdbPiece::Bytes(_) => number += 1,
+                RdbPiece::End(totals) => return Ok(totals),
+            }
+        }
+    }
+
     /// The 40 bytes around the file. The number of a copy is random.
     fn end_mark(&self) -> String {
         format!("{:040x}", self.1)
