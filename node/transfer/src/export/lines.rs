@@ -106,7 +106,7 @@ impl<'a> Lines<'a> {
                     self.output.buffered.records += 1;
                 }
                 Section::Property(name, number) if name == STREAM_SETTING_PROPERTY => {
-                    settings.push(number)
+                    settings.push(number);
                 }
                 Section::Property(name, _) => is_long_string = name == LONG_STRING_PROPERTY,
                 _ => return Err(RdbError::Malformed("section of an export").into()),
