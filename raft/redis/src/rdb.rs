@@ -8,6 +8,7 @@
 //!
 //! A value is read element by element, so memory holds one string or one packed node at a time.
 
+mod bitmap;
 mod checksum;
 mod decoder;
 mod dialect;
@@ -23,9 +24,12 @@ mod packed;
 mod parts;
 mod payload;
 mod selection;
+mod skipped;
 mod split;
 mod stream;
+mod template;
 mod value;
+mod version;
 mod writer;
 
 use crate::table::commands;
@@ -33,13 +37,13 @@ use crate::table::commands;
 pub use decoder::{Decoder, RdbError, unseal};
 pub use dialect::{Dialect, LONG_STRING_PROPERTY, REVISION_PROPERTY, STREAM_SETTING_PROPERTY};
 pub use element::Element;
-pub use encoder::{put_length, put_string, seal};
-pub use file::{ARRAY_TYPE_NAME, RdbFile, Section};
+pub use encoder::{put_length, put_string, seal, seal_as};
+pub use file::{NO_ARRAYS, NO_PATH_HASHES, RdbFile, Section};
 pub use joined::JoinedFile;
 pub use payload::encode_payload;
 pub use selection::{DataKinds, Selection};
 pub use split::{PAYLOAD_TOO_LARGE, bytes_of_one_part, split_payload};
-pub use value::Format;
+pub use value::{Format, NO_MEMBER_TTLS};
 pub use writer::{RdbOptions, RdbPiece, RdbTotals, RdbWriter};
 
 pub(crate) use listpack::SizeForm;

@@ -2,21 +2,19 @@
 //!
 //! Memory grows with the bytes that arrive, never with a length that the input only claims.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use bytes::Bytes;
 
 use super::checksum::crc64;
 use super::lzf;
+use super::template::Template;
 
 /// The longest string: Redis keeps each packed node below this size.
 const STRING_BYTES_MAX: u64 = 1 << 30;
 /// What is reserved for a string before its bytes have arrived.
 const RESERVED_BYTES_MAX: usize = 64 << 10;
-/// The newest known version of Redis' format.
-const REDIS_VERSION_MAX: u16 = 14;
-/// The first version of Valkey's own, in which type 22 has another meaning.
-pub(super) const VALKEY_VERSION: u16 = 80;
 
 pub(super) type Result<T, E = RdbError> = std::result::Result<T, E>;
 
@@ -36,6 +34,12 @@ pub enum RdbError {
     /// The named part is unknown to Kelp.
     #[error("{0} is not supported")]
     Unsupported(String),
+    /// Kelp cannot hold a value, for this reason. The value was read to its end.
+    #[error("{0}")]
+    Unfit(&'static str),
+    /// The bytes of a file are not those that were saved.
+    #[error("the checksum is wrong, so the data is damaged")]
+    Checksum,
     /// A string or all strings together are over their limit.
     #[error("a value is too large")]
     TooLarge,
@@ -57,6 +61,8 @@ pub struct Decoder<R> {
     pub(super) checksum: u64,
     /// Bytes of strings that may still be returned. Those of a stream also count their overhead.
     pub(super) allowance: u64,
+    /// The field names that the hashes of a file share, by their number.
+    pub(super) templates: BTreeMap<u64, Template>,
 }
 
 impl Decoder<&[u8]> {
@@ -73,6 +79,7 @@ impl<R: Read> Decoder<R> {
             input,
             checksum: 0,
             allowance: bytes_max,
+            templates: BTreeMap::new(),
         }
     }
 
@@ -154,20 +161,21 @@ impl<R: Read> Decoder<R> {
     }
 }
 
-/// The body and version of a DUMP payload; `None` for an unknown version or a wrong checksum.
+/// The body and version of a DUMP payload; `None` for a wrong checksum. Zero stands for none, as in
+/// the payloads by which Redis replicates HIMPORT.
 pub fn unseal(payload: &[u8]) -> Option<(&[u8], u16)> {
-    let (covered, checksum) = payload.split_last_chunk()?;
+    let (covered, checksum) = payload.split_last_chunk::<8>()?;
     let (body, version) = covered.split_last_chunk()?;
-    let version = u16::from_le_bytes(*version);
-    (is_known(version) && crc64(0, covered) == u64::from_le_bytes(*checksum))
-        .then_some((body, version))
+    (*checksum == [0; 8] || has_checksum(payload)).then_some((body, u16::from_le_bytes(*version)))
+}
+
+/// Whether a payload ends with the checksum of its other bytes.
+pub(super) fn has_checksum(payload: &[u8]) -> bool {
+    let parts = payload.split_last_chunk();
+    parts.is_some_and(|(covered, checksum)| crc64(0, covered) == u64::from_le_bytes(*checksum))
 }
 
 /// Fails with the name of a part unless it is valid.
 pub(super) fn require(is_valid: bool, part: &'static str) -> Result<()> {
     is_valid.then_some(()).ok_or(RdbError::Malformed(part))
-}
-
-pub(super) fn is_known(version: u16) -> bool {
-    version <= REDIS_VERSION_MAX || version == VALKEY_VERSION
 }

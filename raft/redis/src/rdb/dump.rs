@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::decoder::has_checksum;
 use super::element::ELEMENT_BYTES;
+use super::version::Version;
 use super::{Decoder, Element, RdbError, encode_payload, image, unseal};
 use crate::arguments::{integer, keyword, next};
 use crate::collection::Collection;
@@ -12,7 +14,7 @@ use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::keys::{self, expiry::TimeForm};
 use crate::stored::Stored;
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, WORK_MAX};
+use crate::{Class, Context, Deadline, Error, Kind, MIGRATION_FEATURES, Reply, Result, WORK_MAX};
 
 /// The work of a payload's byte: checksum, decompression and parsing.
 const BYTE_WORK: u64 = 8;
@@ -26,9 +28,27 @@ pub(crate) const BAD_FORMAT: Error = Error::of("ERR Bad data format");
 pub(super) const BAD_SEAL: Error = Error::of("ERR DUMP payload version or checksum are wrong");
 
 impl From<RdbError> for Error {
-    fn from(_: RdbError) -> Self {
-        BAD_FORMAT
+    fn from(error: RdbError) -> Self {
+        match error {
+            RdbError::Unfit(_) => bad_format_because(&error),
+            _ => BAD_FORMAT,
+        }
     }
+}
+
+fn bad_format_because(error: &RdbError) -> Error {
+    Error::new(format!("ERR Bad data format: {error}"))
+}
+
+/// The body and version of a payload that the cluster's feature version can read.
+pub(crate) fn unsealed<'a>(context: &Context<'_>, payload: &'a [u8]) -> Result<(&'a [u8], u16)> {
+    let is_read = |version| {
+        context.has_features(MIGRATION_FEATURES)
+            || (!Version::of_payload(version).is_recent() && has_checksum(payload))
+    };
+    unseal(payload)
+        .filter(|(_, version)| is_read(*version))
+        .ok_or(BAD_SEAL)
 }
 
 pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -169,9 +189,20 @@ fn options(arguments: &[Bytes]) -> Result<(bool, TimeForm)> {
 /// Leaves out the fields that have expired.
 fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)> {
     context.charge(BYTE_WORK * payload.len() as u64)?;
-    let (body, version) = unseal(payload).ok_or(BAD_SEAL)?;
+    let (body, version) = unsealed(context, payload)?;
     let mut decoder = Decoder::new(body, DECODED_BYTES_MAX);
-    let format = decoder.format(version)?;
+    let format = decoder.format(version).map_err(|error| {
+        // The metadata before the type may be compressed.
+        let charged = context.charge(BYTE_WORK * (DECODED_BYTES_MAX - decoder.allowance));
+        let is_named = Version::of_payload(version).is_recent();
+        charged.err().unwrap_or_else(|| {
+            if is_named {
+                bad_format_because(&error)
+            } else {
+                BAD_FORMAT
+            }
+        })
+    })?;
     let (mut elements, mut names) = (Vec::new(), BTreeSet::new());
     let result = decoder.value(format, &mut |element| {
         context.charge(ROW_WORK + element.bytes() as u64)?;

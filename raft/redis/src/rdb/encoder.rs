@@ -41,7 +41,8 @@ pub fn seal(body: Vec<u8>) -> Bytes {
     seal_as(body, VERSION)
 }
 
-pub(super) fn seal_as(mut body: Vec<u8>, version: u16) -> Bytes {
+/// Like [`seal`], for any version.
+pub fn seal_as(mut body: Vec<u8>, version: u16) -> Bytes {
     body.put_u16_le(version);
     body.put_u64_le(crc64(0, &body));
     body.into()

@@ -6,6 +6,8 @@ use super::*;
 use crate::testing::{Random, Server, assert_as_recorded, split};
 use crate::{Kind, PendingImage, Reply};
 
+mod recent;
+
 pub(super) const VALUES: &str = include_str!("../../testdata/rdb/values.txt");
 pub(super) const FIELD_TTLS: &str = include_str!("../../testdata/rdb/field_ttls.txt");
 const REDIS_7: &[u8] = include_bytes!("../../testdata/rdb/redis-7.2.rdb");
@@ -318,17 +320,15 @@ fn every_cut_and_every_changed_byte_of_a_file_is_detected() {
 }
 
 #[test]
-fn modules_and_newer_versions_are_named() {
+fn a_module_is_skipped_and_named() {
     let bytes = b"REDIS0004\x07\x01k\x81\x45\xE2\x52\x38\xDF\x91\x2C\x03\x05\x02{}\x02\x07\0\xFF";
     let mut file = RdbFile::open(&bytes[..]).unwrap();
-    let module = Section::Module {
-        name: "ReJSON-RL".into(),
+    let module = Section::Skipped {
+        cause: "the module type ReJSON-RL is not supported".into(),
         key: Some("k".into()),
     };
     assert_eq!(file.next_section().unwrap(), Some(module));
     assert_eq!(file.next_section().unwrap(), None);
-    let error = read_file(b"REDIS0015").unwrap_err().to_string();
-    assert_eq!(error, "RDB version 15 is not supported");
 }
 
 #[test]
@@ -338,8 +338,8 @@ fn an_array_is_skipped_and_a_key_of_an_unknown_type_is_named() {
         \x02\x01\x05\0\0\0\0\0\0\0\x81\0\0\0\x01\x2A\x05\xF2\0\x02\0\0\0\0\0\0\xF8\x3F";
     let bytes = [&b"REDIS0014"[..], array, b"\x63\x01k"].concat();
     let mut file = RdbFile::open(&bytes[..]).unwrap();
-    let skipped = Section::Module {
-        name: ARRAY_TYPE_NAME.into(),
+    let skipped = Section::Skipped {
+        cause: NO_ARRAYS.into(),
         key: Some("a".into()),
     };
     assert_eq!(file.next_section().unwrap(), Some(skipped));

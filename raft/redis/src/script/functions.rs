@@ -212,8 +212,7 @@ pub fn reply_if_in_effect(store: &dyn Store, command: &[Bytes]) -> Result<Option
 
 /// The sources in a result of FUNCTION DUMP.
 fn sources_in(context: &Context<'_>, payload: &[u8]) -> Result<Vec<Bytes>> {
-    let (body, _) =
-        rdb::unseal(payload).ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
+    let (body, _) = rdb::dump::unsealed(context, payload)?;
     let (mut decoder, mut sources) = (Decoder::new(body, RESTORE_BYTES_MAX), Vec::new());
     while !decoder.is_empty() {
         if !matches!(decoder.byte(), Ok(OPCODE_FUNCTION)) {
