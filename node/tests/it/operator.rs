@@ -97,13 +97,14 @@ fn a_misspelt_variable_is_refused_by_the_check_and_by_the_node() {
 }
 
 #[test]
-fn an_import_warns_of_a_spreadsheet_and_counts_repeated_keys() {
+fn an_import_refuses_a_spreadsheet_and_counts_repeated_keys() {
     let cluster = TestCluster::start(1);
     let host = Host::of(&cluster);
     fs::write(host.path("in.tsv"), "a\t1\nb\t2\na\tC:\\temp\\new\n").unwrap();
-    let text = host.check("import in.tsv", 0, "line 3 has a Windows path");
-    assert!(text.contains("; 1 record repeated a key"), "{text}");
+    let text = host.check("import in.tsv", 2, "it has a Windows path");
+    assert!(text.contains("nothing was written"), "{text}");
     let text = host.run("import in.tsv --format csv --no-header");
+    assert!(text.contains("; 1 record repeated a key"), "{text}");
     assert_eq!(text.lines().count(), 1, "{text}");
     host.check("get a -o raw", 0, r"C:\temp\new");
     host.check("import in.tsv --no-header", 2, "needs --format csv");

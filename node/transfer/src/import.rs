@@ -1,6 +1,6 @@
 //! `kelp import`: writes the records of a file concurrently, and reports where to resume.
 
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{self, BufRead as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +18,19 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::record::{Columns, Layout, ReadError, Record, RecordError, RecordReader};
-use crate::text::{Input, Text, Unpacked};
+use crate::text::{Input, Text};
 
+mod opened;
 mod pipeline;
 pub mod progress;
 mod redis;
 mod repeats;
 
+use opened::Opened;
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};
 use progress::count;
-pub use redis::RedisOptions;
 use redis::{Address, Files};
+pub use redis::{RedisOptions, SourceTls};
 
 /// What to import, and how to read it.
 #[derive(Debug)]
@@ -44,6 +46,7 @@ pub struct ImportOptions {
     /// The byte offset at which to start.
     pub resume_from: u64,
     pub redis: RedisOptions,
+    pub source_tls: SourceTls,
 }
 
 /// The format of an imported file.
@@ -55,10 +58,6 @@ pub enum InputFormat {
     /// CSV without a header: two columns, the key and the value.
     CsvRows,
 }
-
-/// Advice for tab-separated text that is not in the format tsv.
-const AS_SPREADSHEET: &str = "--format csv reads it as a spreadsheet's, with --key and --value for \
-                              the names in its header, or with --no-header";
 
 /// The number of batches read ahead; a batch is a megabyte, or one larger record.
 const BATCHES_AHEAD: usize = 4;
@@ -81,7 +80,11 @@ pub fn run(
         }
         block_on(redis::import(source, options.redis, clients))
     };
-    if let Some(address) = Address::parse(&options.file.to_string_lossy(), environment)? {
+    if let Some(address) = Address::parse(
+        &options.file.to_string_lossy(),
+        &options.source_tls,
+        environment,
+    )? {
         return from_redis(redis::Source::Live(address));
     }
     let manifest = Files::manifest_in(&options.file)?;
@@ -95,6 +98,7 @@ pub fn run(
             "--follow, --scan and --no-compare apply only to an import from Redis",
         ));
     }
+    let file = file.checked(|file| Source::check(options, file))?;
     let source = Source::open(options, file)?;
     block_on(import(options, clients, source))
 }
@@ -181,34 +185,6 @@ impl Sink for Clients {
     }
 }
 
-/// A file of any format, or standard input.
-pub(crate) struct Opened {
-    path: PathBuf,
-    contents: Unpacked,
-    /// The length of the contents, where it is known.
-    bytes: Option<u64>,
-}
-
-impl Opened {
-    fn open(path: &Path) -> Result<Self, Failure> {
-        let broken = |error: io::Error| Failure::file(Exit::Usage, path, &error);
-        let (input, bytes): (Input, _) = if path.as_os_str() == "-" {
-            (Box::new(BufReader::new(terminal::input()?)), None)
-        } else {
-            let file = files::open(path).map_err(broken)?;
-            let bytes = files::length(path).map_err(broken)?;
-            let input = BufReader::with_capacity(1 << 16, file);
-            (Box::new(input), Some(bytes))
-        };
-        let contents = Unpacked::open(input).map_err(broken)?;
-        Ok(Self {
-            path: path.to_owned(),
-            bytes: bytes.filter(|_| contents.is_as_saved),
-            contents,
-        })
-    }
-}
-
 /// The records of an import.
 struct Source {
     reader: RecordReader<Input>,
@@ -217,6 +193,13 @@ struct Source {
 }
 
 impl Source {
+    /// Reads a file for what would make any of its records wrong.
+    fn check(options: &ImportOptions, file: Opened) -> Result<(), Failure> {
+        let is_compressed = !file.contents.is_as_saved;
+        let checked = Self::open(options, file)?.reader.check(is_compressed);
+        checked.map_err(|error| unwritten(options, &error))
+    }
+
     fn open(options: &ImportOptions, file: Opened) -> Result<Self, Failure> {
         let columns = options.columns.clone();
         let broken = |error: io::Error| Failure::file(Exit::Usage, &options.file, &error);
@@ -227,21 +210,10 @@ impl Source {
             Some(InputFormat::Jsonl) => Layout::json(columns),
             Some(InputFormat::CsvRows) => Layout::rows(),
             Some(InputFormat::Csv) => Layout::csv(columns),
-            None => {
-                let head = text.input.fill_buf().map_err(broken)?;
-                let layout = Layout::of_file(&name, head, columns);
-                if layout == Layout::Lines {
-                    if Layout::is_like_header(head) {
-                        header_or_record(&name)?;
-                    }
-                    warn_if_not_utf8(head);
-                }
-                layout
-            }
+            None => Layout::of_file(&name, text.input.fill_buf().map_err(broken)?, columns),
         };
         let reader = RecordReader::new(text.input, layout);
-        let mut reader = reader
-            .map_err(|error| Failure::usage(format!("{name}: {error}; nothing was written")))?;
+        let mut reader = reader.map_err(|error| unwritten(options, &error))?;
         reader
             .skip(options.resume_from)
             .map_err(|error| Failure::usage(format!("--resume-from: {error}")))?;
@@ -252,34 +224,11 @@ impl Source {
     }
 }
 
-/// Handles a first line of `key TAB value` when no format is given. In tsv it is a record and gets
-/// a warning; in a `.csv` file it is ambiguous and an error.
-fn header_or_record(name: &str) -> Result<(), Failure> {
-    if name.to_lowercase().contains(".csv") {
-        return Err(Failure::usage(format!(
-            "{name}: line 1: a header or a record? --format csv or --format tsv says it; nothing was written"
-        )));
-    }
-    terminal::message(
-        "line 1 is taken for a record; if it is a header, name its columns: --value value",
-    );
-    Ok(())
-}
-
-/// Warns about tsv that is not UTF-8: it is imported as raw bytes but may be in another encoding.
-fn warn_if_not_utf8(head: &[u8]) {
-    let Err(error) = str::from_utf8(head) else {
-        return;
-    };
-    // No error length means that `head` merely ends inside a character.
-    if error.error_len().is_some() {
-        let before = head.get(..error.valid_up_to()).unwrap_or_default();
-        let line = before.split(|byte| *byte == b'\n').count();
-        terminal::message(format!(
-            "line {line} is not UTF-8: its bytes are taken as they are; --encoding windows-1252, or another, \
-             reads them as letters"
-        ));
-    }
+fn unwritten(options: &ImportOptions, error: &ReadError) -> Failure {
+    Failure::usage(format!(
+        "{}: {error}; nothing was written",
+        options.file.display()
+    ))
 }
 
 async fn import(
@@ -290,7 +239,7 @@ async fn import(
     let progress = Progress::start("importing", Measure::Bytes(source.bytes));
     let started = Instant::now();
     let mut interruption = Interruption::new()?;
-    let batches = read_ahead(source.reader, options.format.is_none());
+    let batches = read_ahead(source.reader);
     let show = |done: Outcome| progress.show(done.offset, || count(done.records));
     let mut pipeline = Pipeline::new(clients, options.resume_from, &show);
     let stop = tokio::select! {
@@ -303,23 +252,14 @@ async fn import(
     conclude(options, stop, outcome, started.elapsed(), &repeats)
 }
 
-/// Reads batches on an executor thread, with backpressure. Warns if a guessed format looks wrong.
-fn read_ahead(
-    mut reader: RecordReader<Input>,
-    is_guessed: bool,
-) -> mpsc::Receiver<Result<Batch, ReadError>> {
+/// Reads batches on an executor thread, with backpressure.
+fn read_ahead(mut reader: RecordReader<Input>) -> mpsc::Receiver<Result<Batch, ReadError>> {
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
     // Detached: the channel carries all results.
     drop(blocking(&executor, move || {
         loop {
             let (batch, fault) = Batch::read(&mut reader);
-            if let Some((line, sign)) = reader.take_spreadsheet_sign().filter(|_| is_guessed) {
-                terminal::message(format!(
-                    "line {line} has {sign}, but the input is read as tsv: each line is a record, \
-                     quotes stay, and a backslash begins an escape; {AS_SPREADSHEET}"
-                ));
-            }
             let at_end = batch.is_empty();
             // Stop if the receiver was dropped.
             if !at_end && sender.blocking_send(Ok(batch)).is_err() {
@@ -357,21 +297,29 @@ fn conclude(
             return Ok(Exit::Done);
         }
         Stop::Interrupted(failure) => failure,
-        Stop::Input(error) => {
-            let is_no_record = matches!(
-                &error,
-                ReadError::Line {
-                    error: RecordError::NoTab | RecordError::Bare("tab") | RecordError::Escape(_),
-                    ..
-                }
-            );
-            let failure = Failure::usage(error.to_string());
-            if is_no_record {
-                failure.hint(AS_SPREADSHEET)
-            } else {
-                failure
-            }
+        // Only a pipe gets here, or a file that has changed since its check.
+        Stop::Input(error @ (ReadError::Format { .. } | ReadError::Input { .. })) => {
+            return Err(match outcome.records {
+                0 => unwritten(options, &error),
+                records => Failure::usage(format!(
+                    "{error}; the import has written {} before, which may be wrong: begin again at the start",
+                    count(records)
+                )),
+            });
         }
+        // The remedy changes earlier lines too, and so every offset.
+        Stop::Input(
+            error @ ReadError::Line {
+                error: RecordError::Foreign(_),
+                ..
+            },
+        ) => {
+            let records = count(outcome.records);
+            return Err(Failure::usage(format!(
+                "{error}; the import has written {records} before: begin again at the start"
+            )));
+        }
+        Stop::Input(error) => Failure::usage(error.to_string()),
         Stop::Refused { record, error } => {
             let exit = Failure::from(&error).exit;
             Failure::new(exit, format!("record {record}: {error}"))

@@ -16,6 +16,7 @@ use kelp_command::json_bytes::JsonBytes;
 use serde::{Serialize, Serializer};
 
 pub(crate) mod collection;
+mod foreign;
 pub(crate) mod function;
 mod json;
 mod reader;
@@ -93,6 +94,9 @@ pub enum RecordError {
     /// An invalid table row or header.
     #[error("{0}")]
     Table(String),
+    /// A field of another store's dump, which the import cannot keep.
+    #[error("{0}")]
+    Foreign(String),
     /// An invalid expiry time.
     #[error("'{0}' is no time in milliseconds since 1970")]
     Time(String),
@@ -115,6 +119,7 @@ pub fn encode(
     if format == Format::Jsonl {
         return encode_json(0, key, value, expires_ms, out);
     }
+    let start = out.len();
     // At the start of a file, a reader would take U+FEFF for a byte order mark.
     let rest = key.strip_prefix("\u{feff}".as_bytes());
     if rest.is_some() {
@@ -123,6 +128,15 @@ pub fn encode(
     put_escaped(rest.unwrap_or(key), out);
     out.push(b'\t');
     put_escaped(value, out);
+    // An escape at the start of a line shows a reader that no spreadsheet wrote it.
+    if reader::is_like_spreadsheet(&out[start..])
+        && rest.is_none()
+        && let Some((first, others)) = key.split_first()
+    {
+        out.truncate(start);
+        let (others, value) = (escape(others), escape(value));
+        out.extend_from_slice(format!("\\x{first:02x}{others}\t{value}").as_bytes());
+    }
     if let Some(time) = expires_ms {
         out.push(b'\t');
         out.extend_from_slice(TSV_EXPIRES);

@@ -77,12 +77,14 @@ pub(crate) struct Unpacked {
 impl Unpacked {
     /// Detects the compression.
     pub(crate) fn open(input: Input) -> io::Result<Self> {
-        let (head, input) = peek(input)?;
-        let compression = Compression::of(&head)?;
+        let (head, mut input) = peek(input)?;
+        let (compression, offset) = Compression::of(&head)?;
+        input.consume(offset);
         let input: Input = match compression {
             Compression::None => input,
             Compression::Gzip => buffered(flate2::bufread::MultiGzDecoder::new(input)),
             Compression::Zstd => buffered(ZstdFrames::new(input)),
+            Compression::Lz4 => buffered(lz4_flex::frame::FrameDecoder::new(input)),
         };
         let (head, input) = peek(input)?;
         Ok(Self {

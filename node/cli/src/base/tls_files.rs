@@ -109,7 +109,7 @@ fn read_pem(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(pem::repaired(&String::from_utf8_lossy(&bytes)).into_bytes())
 }
 
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(&read_pem(path)?)
         .collect::<Result<_, _>>()
         .map_err(|error| Failure::unusable(path, error))?;
@@ -119,6 +119,6 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failur
     Ok(certificates)
 }
 
-fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Failure> {
+pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Failure> {
     PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| Failure::unusable(path, error))
 }

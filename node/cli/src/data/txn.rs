@@ -8,7 +8,7 @@ use clap::Args;
 use kelp_client::{Operation, Outcome, RequestOptions, Revision, Transacted, Transaction};
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_transfer::record::{Format, encode};
+use kelp_transfer::record::escape;
 use script::Script;
 use serde_json::{Value, json};
 
@@ -92,7 +92,7 @@ fn as_records(done: &Transacted, operations: &[Operation<'_>]) -> Vec<u8> {
     let mut lines = Vec::new();
     for (operation, outcome) in operations.iter().zip(&done.results) {
         if let (Operation::Get { key }, Outcome::Found(Some(record))) = (operation, outcome) {
-            encode(Format::Tsv, key, &record.value, None, &mut lines);
+            lines.extend(format!("{}\t{}\n", escape(key), escape(&record.value)).bytes());
         }
     }
     lines

@@ -8,12 +8,13 @@ use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::ports::administration::AccessRequest;
-use kelp_transfer::import::{self, Clients, ImportOptions, InputFormat, RedisOptions};
+use kelp_transfer::import::{self, Clients, ImportOptions, InputFormat, RedisOptions, SourceTls};
 use kelp_transfer::record::Columns;
 
 use super::backup::shards;
 use crate::access::request;
 use crate::base::connection::Target;
+use crate::base::tls_files::{read_certificates, read_key};
 use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
@@ -53,7 +54,7 @@ pub(crate) struct ImportArgs {
     client: ClientArgs,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
+#[derive(Debug, Args)]
 struct RedisArgs {
     /// Keep applying a Redis server's writes until Ctrl-C or SIGTERM
     #[arg(long)]
@@ -64,6 +65,32 @@ struct RedisArgs {
     /// Skip the comparison at the end of an import from Redis
     #[arg(long)]
     no_compare: bool,
+    /// CA certificates of a rediss:// server [default: those of the system]
+    #[arg(long, value_name = "FILE")]
+    source_ca: Option<PathBuf>,
+    /// Client certificate for a rediss:// server
+    #[arg(long, value_name = "FILE", requires = "source_key")]
+    source_cert: Option<PathBuf>,
+    /// Private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "source_cert")]
+    source_key: Option<PathBuf>,
+}
+
+impl RedisArgs {
+    fn tls(&self) -> Result<SourceTls, Failure> {
+        let identity = match (&self.source_cert, &self.source_key) {
+            (Some(cert), Some(key)) => Some((read_certificates(cert)?, read_key(key)?)),
+            _ => None,
+        };
+        Ok(SourceTls {
+            authorities: self
+                .source_ca
+                .as_deref()
+                .map(read_certificates)
+                .transpose()?,
+            identity,
+        })
+    }
 }
 
 /// The format of an imported file.
@@ -83,7 +110,8 @@ Formats:
           are written \\t \\n \\r \\\\, any byte \\xHH
   jsonl   {\"key\":\"..\",\"value\":\"..\"}, in sequence or in an array;
           {\"b64\":\"..\"} instead of a string for bytes that are not UTF-8;
-          a number, boolean, object or array as the value is stored as its JSON text
+          a number, boolean, object or array as the value is stored as its JSON text;
+          the base64 of `consul kv export` and `etcdctl get -w json` is decoded
   csv     a header, then a record per row; quotes as in spreadsheets
 Gzip and zstd files are decompressed automatically. The columns of a table, and the fields of JSON,
 are 'key' and 'value' unless --key and --value name others.
@@ -94,8 +122,9 @@ appears more than once, the last record wins. During an election, a write waits 
 for --timeout if that is longer.
 
 From Redis or Valkey: an RDB file, an append-only file or its directory, or a running server at
-redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; REDISCLI_AUTH can hold the password. All types and
-TTLs are copied and then compared. The exit code is 1 if a key was skipped or differs.
+redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS; REDISCLI_AUTH can hold the
+password. All types and TTLs are copied and then compared. The exit code is 1 if a key was skipped
+or differs.
 
 Examples:
   kelp import packages.tsv
@@ -103,6 +132,7 @@ Examples:
   kelp import dump.jsonl.gz
   kelp import dump.rdb
   kelp import redis://old-cache:6379 --follow
+  kelp import rediss://old-cache:6380 --source-ca ca.pem
   jq -c '.[]' all.json | kelp import - --format jsonl
   kelp import packages.tsv --resume-from 1048576";
 
@@ -138,6 +168,7 @@ pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Fa
         columns,
         encoding: args.encoding,
         resume_from: args.resume_from,
+        source_tls: args.redis.tls()?,
         redis: RedisOptions {
             follow: args.redis.follow,
             scan: args.redis.scan,

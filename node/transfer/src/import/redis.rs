@@ -1,7 +1,7 @@
 //! `kelp import` from Redis and Valkey: an RDB file, append-only files, or a running server.
 //!
 //! ```text
-//! file, replica, scan --> snapshot (values) --+--> importer (batches) --> Kelp --> compare
+//! file, replica, scan --> snapshot, value ----+--> importer (batches) --> Kelp --> compare
 //!                     --> replay (commands) --+
 //! ```
 //!
@@ -24,6 +24,8 @@ mod resp;
 mod server;
 mod sizes;
 mod snapshot;
+mod tls;
+mod value;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -39,6 +41,7 @@ use kelp_redis::Reply;
 use kelp_seams::{Clock, SystemClock};
 use kelp_wire::Status;
 use server::{Command, LOST, Server};
+pub use tls::SourceTls;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Clients;

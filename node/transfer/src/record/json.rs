@@ -7,7 +7,7 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::{Columns, Record, RecordError, collection, function};
+use super::{Columns, Record, RecordError, collection, foreign, function};
 
 /// The bytes that a key, a value or an element stands for.
 pub fn bytes_of(json: JsonBytes) -> Result<Vec<u8>, RecordError> {
@@ -26,6 +26,11 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
     if fields.is_err()
         && !columns.are_named
         && let Some(record) = function::decode(text)
+    {
+        return Ok(record);
+    }
+    if (fields.is_err() || columns.are_named)
+        && let Some(record) = foreign::decode(text, columns)?
     {
         return Ok(record);
     }

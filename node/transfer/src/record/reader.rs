@@ -10,6 +10,7 @@ use super::{Record, RecordError, decode_tsv};
 mod counted;
 mod layout;
 mod objects;
+mod quoting;
 mod spreadsheet;
 mod table;
 
@@ -17,12 +18,17 @@ use counted::Counted;
 pub use layout::Columns;
 pub(crate) use layout::Layout;
 use objects::Objects;
-use spreadsheet::{Sign, SpreadsheetSigns};
+use spreadsheet::SpreadsheetSigns;
+pub(super) use spreadsheet::is_like_spreadsheet;
 use table::Table;
 
 /// The longest text of a record within the limits: JSON needs up to six characters for a byte,
 /// and up to 32 around each of the million strings of a stream entry.
 pub(crate) const LINE_BYTES_MAX: usize = 6 * ELEMENT_BYTES_MAX + (32 << 20);
+
+/// Advice for text that may not be in the format tsv.
+const FORMAT_HINT: &str = "for a spreadsheet's text give --format csv, with --no-header if it has none; \
+                           give --format tsv only if quotes are data and a backslash begins an escape, as in an export";
 
 /// Why reading stopped. Lines are counted from 1, from the start of the input. A record of several
 /// lines is named by its first.
@@ -34,6 +40,9 @@ pub(crate) enum ReadError {
     /// A line is not a valid record.
     #[error("line {line}: {error}")]
     Line { line: u64, error: RecordError },
+    /// The text seems to be in another format, so the lines before this one may be misread too.
+    #[error("line {line}: {problem}")]
+    Format { line: u64, problem: String },
     /// A line is longer than any record within the limits.
     #[error("line {line}: longer than {LINE_BYTES_MAX} bytes")]
     TooLong { line: u64 },
@@ -49,11 +58,11 @@ pub(crate) struct RecordReader<R> {
     text: Counted<R>,
     records: Records,
     parts: PartOrder,
-    signs: SpreadsheetSigns,
 }
 
 enum Records {
-    Lines(Vec<u8>),
+    /// With signs if the format was guessed.
+    Lines(Vec<u8>, Option<SpreadsheetSigns>),
     Objects(Objects),
     Table(Box<Table>),
 }
@@ -66,7 +75,14 @@ impl<R: BufRead> RecordReader<R> {
     pub(crate) fn new(input: R, layout: Layout) -> Result<Self, ReadError> {
         let mut text = Counted::new(input)?;
         let records = match layout {
-            Layout::Lines => Records::Lines(Vec::new()),
+            Layout::Lines => Records::Lines(Vec::new(), None),
+            Layout::GuessedLines => {
+                let mut signs = SpreadsheetSigns::default();
+                if text.offset() > 0 {
+                    signs.note_resaved();
+                }
+                Records::Lines(Vec::new(), Some(signs))
+            }
             Layout::Objects(columns) => Records::Objects(Objects::open(&mut text, columns)?),
             Layout::Table(columns, delimiters) => {
                 Records::Table(Box::new(Table::open(&mut text, &columns, delimiters)?))
@@ -79,7 +95,6 @@ impl<R: BufRead> RecordReader<R> {
             text,
             records,
             parts: PartOrder::default(),
-            signs: SpreadsheetSigns::default(),
         })
     }
 
@@ -89,8 +104,11 @@ impl<R: BufRead> RecordReader<R> {
             return Ok(());
         }
         let is_there = self.text.skip_to(offset)?;
+        if let Records::Lines(_, Some(signs)) = &mut self.records {
+            signs.note_skip();
+        }
         let is_behind = match &mut self.records {
-            Records::Lines(_) | Records::Table(_) => matches!(self.text.last(), b'\n' | b'\r'),
+            Records::Lines(..) | Records::Table(_) => matches!(self.text.last(), b'\n' | b'\r'),
             Records::Objects(objects) => {
                 objects.skipped();
                 matches!(self.text.last(), b'\n' | b'\r' | b'}')
@@ -103,16 +121,30 @@ impl<R: BufRead> RecordReader<R> {
         }
     }
 
-    /// The first line of tsv so far that looks like a spreadsheet's, and what it has. Returned once.
-    pub(crate) fn take_spreadsheet_sign(&mut self) -> Option<Sign> {
-        self.signs.take()
+    /// Reads on, and fails only for what casts doubt on earlier records: another format, or damage
+    /// that a checksum shows. An invalid record leaves those before it as they are.
+    pub(crate) fn check(mut self, is_compressed: bool) -> Result<(), ReadError> {
+        // Each object of JSON stands for itself.
+        while !matches!(self.records, Records::Objects(_)) {
+            match self.next() {
+                Ok(Some(_)) => {}
+                Err(error @ (ReadError::Input { .. } | ReadError::Format { .. })) => {
+                    return Err(error);
+                }
+                Ok(None) | Err(_) => break,
+            }
+        }
+        if is_compressed {
+            self.text.skip_to(u64::MAX)?;
+        }
+        Ok(())
     }
 
     /// The next record and its end offset.
     pub(crate) fn next(&mut self) -> Result<Option<(Record, u64)>, ReadError> {
         let line = self.text.line();
         let record = match &mut self.records {
-            Records::Lines(line) => next_of_lines(&mut self.text, line, &mut self.signs)?,
+            Records::Lines(line, signs) => next_of_lines(&mut self.text, line, signs.as_mut())?,
             Records::Objects(objects) => objects.next(&mut self.text)?,
             Records::Table(table) => table.next(&mut self.text)?,
         };
@@ -125,21 +157,41 @@ impl<R: BufRead> RecordReader<R> {
 fn next_of_lines<R: BufRead>(
     text: &mut Counted<R>,
     line: &mut Vec<u8>,
-    signs: &mut SpreadsheetSigns,
+    mut signs: Option<&mut SpreadsheetSigns>,
 ) -> Result<Option<Record>, ReadError> {
     loop {
-        let number = text.line();
+        let (number, start) = (text.line(), text.offset());
         if !text.read_line(line)? {
             return Ok(None);
         }
-        if !is_blank(line) {
-            let record = decode_tsv(line).map_err(|error| ReadError::Line {
+        let Some(signs) = &mut signs else {
+            if is_blank(line) {
+                continue;
+            }
+            return decode_tsv(line).map(Some).map_err(|error| ReadError::Line {
                 line: number,
                 error,
-            })?;
-            signs.note(number, line);
-            return Ok(Some(record));
+            });
+        };
+        if text.last() == b'\r' || text.offset() - start > line.len() as u64 + 1 {
+            signs.note_resaved();
         }
+        if is_blank(line) {
+            signs.note_edited();
+            continue;
+        }
+        let unlike = |line, problem| ReadError::Format {
+            line,
+            problem: format!("{problem}; {FORMAT_HINT}"),
+        };
+        let record = decode_tsv(line).map_err(|error| unlike(number, error.to_string()))?;
+        return match signs.check(number, line, &record.key) {
+            Ok(()) => Ok(Some(record)),
+            Err((line, sign)) => Err(unlike(
+                line,
+                format!("the format is not clear, because it has {sign}"),
+            )),
+        };
     }
 }
 

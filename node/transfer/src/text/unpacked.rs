@@ -1,4 +1,5 @@
-//! Compressed input: gzip and zstd are read; other known formats get a specific error.
+//! Compressed input: gzip, zstd and Valkey's compressed snapshots are read;
+//! other known formats get a specific error.
 
 use std::io::{self, BufRead, Read};
 
@@ -13,11 +14,25 @@ pub(super) enum Compression {
     None,
     Gzip,
     Zstd,
+    Lz4,
 }
 
+/// Valkey puts a header of this length before the frame of a compressed snapshot.
+const VALKEY_HEADER_BYTES: usize = 7;
+
 impl Compression {
-    /// Detects the format from its magic bytes.
-    pub(super) fn of(head: &[u8]) -> io::Result<Self> {
+    /// Detects the format from its magic bytes. Also returns the offset of the compressed data.
+    pub(super) fn of(head: &[u8]) -> io::Result<(Self, usize)> {
+        // The version, the codec, a zero, and the kind of contents.
+        if let [b'V', b'C', b'S', version, codec, 0, 1, ..] = *head {
+            return match (version, codec) {
+                (1, 1) => Ok((Self::Lz4, VALKEY_HEADER_BYTES)),
+                (1, 2) => Ok((Self::Zstd, VALKEY_HEADER_BYTES)),
+                _ => Err(invalid(
+                    "an unknown compression of Valkey: save it with `rdbcompression yes`",
+                )),
+            };
+        }
         let refused: [(&[u8], &str); 3] = [
             (
                 b"PK\x03\x04",
@@ -43,9 +58,9 @@ impl Compression {
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]
         );
         Ok(match head {
-            [0x1f, 0x8b, 0x08, ..] => Self::Gzip,
-            _ if is_zstd => Self::Zstd,
-            _ => Self::None,
+            [0x1f, 0x8b, 0x08, ..] => (Self::Gzip, 0),
+            _ if is_zstd => (Self::Zstd, 0),
+            _ => (Self::None, 0),
         })
     }
 }

@@ -1,12 +1,17 @@
-//! The address of a source: `redis://[[user]:password@]host[:port][/database]`.
+//! The address of a source: `redis://[[user]:password@]host[:port][/database]`, or `rediss://`
+//! for TLS.
 //!
 //! No message repeats the text of an invalid address, because it may hold a password.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_command::{Environment, Failure};
 use kelp_redis::DATABASE_COUNT;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 
-use super::Result;
+use super::{Result, SourceTls};
 
 const DEFAULT_PORT: u16 = 6379;
 
@@ -16,31 +21,45 @@ pub(crate) struct Address {
     /// The arguments of AUTH; empty for no login.
     pub(super) login: Vec<Bytes>,
     pub(super) database: Option<u8>,
+    /// With the name that the server's certificate must have.
+    pub(super) tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
 }
 
 impl Address {
     /// Reads an address; `None` if the text is a path.
-    pub(crate) fn parse(text: &str, environment: Environment<'_>) -> Result<Option<Self>> {
-        let Some((scheme, rest)) = text.split_once("://") else {
-            return Ok(None);
-        };
-        let problem = match scheme.to_lowercase().as_str() {
-            "redis" | "valkey" => match Self::parse_rest(rest, environment) {
-                None => {
-                    "invalid address: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], with a database from 0 to 15 and % written as %25"
-                }
-                address => return Ok(address),
-            },
-            "rediss" | "valkeys" => {
-                "TLS to the source is not supported: use a local TLS tunnel, or import the file that `redis-cli --tls --rdb` saves"
+    pub(crate) fn parse(
+        text: &str,
+        tls: &SourceTls,
+        environment: Environment<'_>,
+    ) -> Result<Option<Self>> {
+        let (scheme, rest) = text.split_once("://").unwrap_or_default();
+        let config = match scheme.to_lowercase().as_str() {
+            "rediss" | "valkeys" => Some(tls.config()?),
+            _ if *tls != SourceTls::default() => {
+                return Err(Failure::usage(
+                    "--source-ca and --source-cert need a rediss:// address",
+                ));
             }
-            _ if rest.contains('@') => "invalid address: it must start with redis://",
+            "redis" | "valkey" => None,
+            _ if rest.contains('@') => {
+                return Err(Failure::usage(
+                    "invalid address: it must start with redis:// or rediss://",
+                ));
+            }
             _ => return Ok(None),
         };
-        Err(Failure::usage(problem))
+        Self::parse_rest(rest, config, environment).map(Some).ok_or_else(|| {
+            Failure::usage(
+                "invalid address: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], with a database from 0 to 15 and % written as %25",
+            )
+        })
     }
 
-    fn parse_rest(text: &str, environment: Environment<'_>) -> Option<Self> {
+    fn parse_rest(
+        text: &str,
+        config: Option<Arc<ClientConfig>>,
+        environment: Environment<'_>,
+    ) -> Option<Self> {
         let (login, rest) = text.rsplit_once('@').unwrap_or(("", text));
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         let password = match password {
@@ -69,7 +88,13 @@ impl Address {
         };
         let is_allowed = |letter: char| letter.is_alphanumeric() || signs.contains(letter);
         let is_valid = !host.is_empty() && host.chars().all(is_allowed);
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+        let tls = config
+            .map(|config| name.map(|name| (config, name)))
+            .transpose()
+            .ok()?;
         is_valid.then(|| Self {
+            tls,
             endpoint: format!("{host}:{port}"),
             login,
             database,

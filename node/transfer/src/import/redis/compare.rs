@@ -28,19 +28,24 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Compares with the values that were read from files.
+    /// Compares with the values that were read from files, and forgets the imported keys.
     pub(super) fn with_snapshot(importer: &mut Importer<'_>) -> Result<Self> {
         importer.begin("comparing", None);
         let mut counts = Self::default();
         for database in 0..DATABASE_COUNT {
-            for all in importer.keys(database).chunks(KEYS_PER_ROUND) {
-                let states = &importer.database(database).keys;
-                let copied = all.iter().filter_map(|key| match states.get(key)? {
-                    KeyState::Copied(fingerprint) => Some((key.clone(), *fingerprint)),
+            let states = std::mem::take(&mut importer.database(database).keys);
+            let changed = states.values().filter(|state| **state == KeyState::Changed);
+            counts.changed += changed.count() as u64;
+            let mut copied = states
+                .into_iter()
+                .filter_map(|(key, state)| match state {
+                    KeyState::Copied(fingerprint) => Some((key, fingerprint)),
                     _ => None,
-                });
-                let (keys, expected): (Vec<_>, Vec<_>) = copied.unzip();
-                counts.changed += (all.len() - keys.len()) as u64;
+                })
+                .peekable();
+            while copied.peek().is_some() {
+                let (keys, expected): (Vec<_>, Vec<_>) =
+                    copied.by_ref().take(KEYS_PER_ROUND).unzip();
                 counts.compare(importer, database, &keys, &expected, &mut |_| Ok(()))?;
             }
         }

@@ -4,8 +4,9 @@
     reason = "the source is outside the cluster, and its reader blocks its own thread"
 )]
 
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -13,10 +14,11 @@ use kelp_command::Failure;
 use kelp_command::failure::plain;
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
+use rustls::{ClientConnection, StreamOwned};
 
 use super::resp::read_reply;
 use super::server::{Command, Server, command, unexpected};
-use super::{Address, Result};
+use super::{Address, Result, tls};
 
 /// Enough for several lost packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,16 +32,18 @@ pub(super) struct Connection<'a> {
     pub(super) address: &'a Address,
     pub(super) input: BufReader<Socket>,
     database: u8,
+    has_replied: bool,
 }
 
 impl<'a> Connection<'a> {
     /// Connects and logs in.
     pub(super) fn open(address: &'a Address) -> Result<Self> {
-        let socket = Socket::connect(&address.endpoint).map_err(|error| lost(address, &error))?;
+        let socket = Socket::connect(address).map_err(|error| lost(address, &error))?;
         let mut connection = Self {
             address,
             input: BufReader::with_capacity(BUFFER_BYTES, socket),
             database: 0,
+            has_replied: false,
         };
         if !address.login.is_empty() {
             // An error reply can repeat the arguments, so it is not shown.
@@ -55,7 +59,7 @@ impl<'a> Connection<'a> {
     }
 
     pub(super) fn send(&mut self, commands: &[Command]) -> Result<()> {
-        let written = self.input.get_mut().stream.write_all(&encode(commands));
+        let written = send(&mut self.input.get_mut().stream, &encode(commands));
         written.map_err(|error| lost(self.address, &error))
     }
 
@@ -72,12 +76,23 @@ impl<'a> Connection<'a> {
 
     /// Waits until a heartbeat is due. Returns true as soon as a read would not block.
     pub(super) fn wait(&mut self) -> bool {
-        let peek = || self.input.get_ref().stream.peek(&mut [0]);
-        !self.input.buffer().is_empty() || !peek().is_err_and(|error| is_timeout(&error))
+        self.input.get_mut().timeout = Duration::ZERO;
+        let is_silent = self
+            .input
+            .fill_buf()
+            .is_err_and(|error| error.kind() == io::ErrorKind::TimedOut);
+        let socket = self.input.get_mut();
+        (socket.timeout, socket.is_broken) = (TIMEOUT, false);
+        !is_silent
     }
 
     fn receive(&mut self) -> Result<Reply> {
-        read_reply(&mut self.input).map_err(|error| lost(self.address, &error))
+        match read_reply(&mut self.input).map_err(|error| lost(self.address, &error)) {
+            Err(failure) if !self.has_replied && self.address.tls.is_none() => {
+                Err(failure.hint("a server with TLS has an address with rediss://"))
+            }
+            reply => reply.inspect(|_| self.has_replied = true),
+        }
     }
 
     fn execute_once(&mut self, database: u8, commands: &[Command]) -> Result<Reply> {
@@ -103,8 +118,15 @@ impl Server for Connection<'_> {
     }
 }
 
+/// A socket, with or without TLS.
+trait Stream: Read + Write {}
+
+impl<T: Read + Write> Stream for T {}
+
 pub(super) struct Socket {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
+    /// How long a read waits, rounded up to the interval of heartbeats.
+    timeout: Duration,
     heartbeat: Bytes,
     heartbeat_at: Instant,
     /// Whether a read has failed.
@@ -112,18 +134,26 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    fn connect(endpoint: &str) -> io::Result<Self> {
+    fn connect(source: &Address) -> io::Result<Self> {
         let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
-        for address in endpoint.to_socket_addrs()? {
+        for address in source.endpoint.to_socket_addrs()? {
             stream = stream
                 .or_else(|_: io::Error| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
         }
-        let stream = stream?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(HEARTBEAT_INTERVAL))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+        let mut socket = stream?;
+        socket.set_nodelay(true)?;
+        socket.set_write_timeout(Some(TIMEOUT))?;
+        let session = source.tls.as_ref().map(|(config, name)| {
+            let session = ClientConnection::new(Arc::clone(config), name.clone());
+            shake_hands(session.map_err(io::Error::other)?, &mut socket)
+        });
+        socket.set_read_timeout(Some(HEARTBEAT_INTERVAL))?;
         Ok(Self {
-            stream,
+            stream: match session.transpose()? {
+                Some(session) => Box::new(StreamOwned::new(session, socket)),
+                None => Box::new(socket),
+            },
+            timeout: TIMEOUT,
             heartbeat: Bytes::new(),
             heartbeat_at: Instant::now(),
             is_broken: false,
@@ -132,19 +162,41 @@ impl Socket {
 
     fn read_with_heartbeats(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let started = Instant::now();
-        while started.elapsed() < TIMEOUT {
+        loop {
             if self.heartbeat_at.elapsed() >= HEARTBEAT_INTERVAL {
-                self.stream.write_all(&self.heartbeat)?;
+                send(&mut self.stream, &self.heartbeat)?;
                 self.heartbeat_at = Instant::now();
             }
             match self.stream.read(buffer) {
-                Err(error) if is_timeout(&error) => {}
-                Ok(0) => return Err(io::Error::other("the server closed the connection")),
-                result => return result,
+                Err(error) if is_timeout(&error) && started.elapsed() < self.timeout => {}
+                Err(error) if is_timeout(&error) => return Err(io::ErrorKind::TimedOut.into()),
+                Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+                Ok(0) | Err(_) => return Err(io::Error::other("the server closed the connection")),
+                read => return read,
             }
         }
-        Err(io::ErrorKind::TimedOut.into())
     }
+}
+
+fn shake_hands(
+    mut session: ClientConnection,
+    socket: &mut TcpStream,
+) -> io::Result<ClientConnection> {
+    socket.set_read_timeout(Some(CONNECT_TIMEOUT))?;
+    while session.is_handshaking() {
+        match session.complete_io(socket) {
+            Err(error) if is_timeout(&error) || error.kind() == io::ErrorKind::UnexpectedEof => {
+                let problem = "no reply to the TLS handshake; a server without TLS has an address with redis://";
+                return Err(io::Error::other(problem));
+            }
+            result => _ = result?,
+        }
+    }
+    Ok(session)
+}
+
+fn send(stream: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).and_then(|()| stream.flush())
 }
 
 impl Read for Socket {
@@ -163,7 +215,9 @@ pub(super) fn encode(commands: &[Command]) -> Bytes {
 }
 
 pub(super) fn lost(address: &Address, error: &io::Error) -> Failure {
-    Failure::unavailable(format!("the source {}: {}", address.endpoint, plain(error)))
+    let failure =
+        Failure::unavailable(format!("the source {}: {}", address.endpoint, plain(error)));
+    tls::advice(error).into_iter().fold(failure, Failure::hint)
 }
 
 fn is_timeout(error: &io::Error) -> bool {

@@ -4,14 +4,15 @@ use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
 
 use kelp_command::{Exit, Failure, files};
+use kelp_redis::arguments::is;
 use kelp_redis::rdb::RdbFile;
 use kelp_wire::{RespLimits, RespParser, RespStep};
 
 use super::compare::Comparison;
 use super::importer::Importer;
 use super::replay::Replay;
-use super::resp::{read_command, read_line};
-use super::server::number;
+use super::resp::{Counted, read_command, read_line};
+use super::server::{Command, number};
 use super::{RedisOptions, Result};
 use crate::import::Opened;
 
@@ -68,17 +69,26 @@ impl Files {
     }
 
     pub(super) fn import(self, importer: &mut Importer<'_>, options: RedisOptions) -> Result<()> {
-        let count = self.0.len();
+        let (count, mut checked) = (self.0.len(), Vec::new());
+        for (index, file) in self.0.into_iter().enumerate() {
+            let is_last = index + 1 == count;
+            checked
+                .push(file.checked(|file| read(importer, file, "checking", check_file, is_last))?);
+        }
         if count > 1 {
             importer.hold_expiry()?;
         }
-        for (index, mut file) in self.0.into_iter().enumerate() {
-            importer.position.set(0);
-            importer.begin(format!("reading {}", file.path.display()), file.bytes);
-            import_file(importer, &mut file, index + 1 == count).map_err(|failure| {
-                let (path, position) = (file.path.display(), importer.position.get());
-                Failure::new(failure.exit, format!("{path}: byte {position}: {failure}"))
-            })?;
+        for (index, file) in checked.into_iter().enumerate() {
+            let is_checked = file.is_repeatable();
+            match read(importer, file, "reading", import_file, index + 1 == count) {
+                Err(failure)
+                    if failure.exit == Exit::Usage && importer.has_written && !is_checked =>
+                {
+                    return Err(failure
+                        .hint("a pipe cannot be checked first, so imported values may be wrong"));
+                }
+                result => result?,
+            }
         }
         importer
             .release_expiry()
@@ -90,42 +100,99 @@ impl Files {
     }
 }
 
-fn import_file(importer: &mut Importer<'_>, file: &mut Opened, is_last: bool) -> Result<()> {
-    let broken = |error: io::Error| Failure::caused(Exit::Usage, &error);
+/// Reads a file that may start with a snapshot. Returns the bytes of an incomplete end.
+type Pass = fn(&mut Importer<'_>, &mut Counted<'_>, bool) -> Result<u64>;
+
+/// Runs one pass over a file, and names the position of a failure.
+fn read(
+    importer: &mut Importer<'_>,
+    mut file: Opened,
+    step: &str,
+    pass: Pass,
+    is_last: bool,
+) -> Result<()> {
+    let path = file.path.display();
+    importer.position.set(0);
+    importer.begin(format!("{step} {path}"), file.bytes);
     let mut input = importer.counting(&mut file.contents.input);
-    if is_snapshot(&file.contents.head) {
-        importer.load_snapshot(&mut input)?;
-        skip_mark(&mut input).map_err(broken)?;
+    let failure = match pass(importer, &mut input, is_snapshot(&file.contents.head)) {
+        Ok(rest) if rest == 0 || is_last => return Ok(()),
+        Ok(_) => Failure::usage("the file is cut off, and it is not the last one"),
+        Err(failure) => failure,
+    };
+    let position = importer.position.get();
+    Err(Failure::new(
+        failure.exit,
+        format!("{path}: byte {position}: {failure}"),
+    ))
+}
+
+fn check_file(
+    importer: &mut Importer<'_>,
+    input: &mut Counted<'_>,
+    has_snapshot: bool,
+) -> Result<u64> {
+    if has_snapshot {
+        importer.check_snapshot(input)?;
     }
-    let (mut replay, mut complete) = (Replay::default(), input.position.get());
-    while let Some(&mark) = input.fill_buf().map_err(broken)?.first() {
+    let mut count = 0;
+    read_commands(input, |_| {
+        count += 1;
+        importer.show_checked(count);
+        Ok(())
+    })
+}
+
+fn import_file(
+    importer: &mut Importer<'_>,
+    input: &mut Counted<'_>,
+    has_snapshot: bool,
+) -> Result<u64> {
+    if has_snapshot {
+        importer.load_snapshot(input)?;
+    }
+    let mut replay = Replay::default();
+    let rest = read_commands(input, |command| {
         importer.hold_expiry()?;
+        replay.push(importer, command)
+    })?;
+    if rest > 0 {
+        importer.report(format!(
+            "the last {rest} bytes are an incomplete command or transaction, and are left out"
+        ));
+    }
+    importer.flush().map(|()| rest)
+}
+
+/// Passes each command to `take`. Returns the bytes of an incomplete last command or transaction.
+fn read_commands(
+    input: &mut Counted<'_>,
+    mut take: impl FnMut(Command) -> Result<()>,
+) -> Result<u64> {
+    let broken = |error: io::Error| Failure::caused(Exit::Usage, &error);
+    skip_mark(input).map_err(broken)?;
+    let (mut complete, mut is_in_transaction) = (input.position.get(), false);
+    while let Some(&mark) = input.fill_buf().map_err(broken)?.first() {
         let command = match mark {
-            b'#' => read_line(&mut input).map(|_annotation| None),
-            _ => read_command(&mut input).map(Some),
+            b'#' => read_line(input).map(|_annotation| None),
+            _ => read_command(input).map(Some),
         };
         match command {
-            Ok(Some(command)) => replay.push(importer, command)?,
+            Ok(Some(command)) => {
+                let name = &command[0];
+                is_in_transaction |= is(name, "multi");
+                is_in_transaction &= !is(name, "exec") && !is(name, "discard");
+                take(command)?;
+            }
             Ok(None) => {}
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
             Err(error) => return Err(broken(error)),
         }
-        if !replay.is_in_transaction() {
+        if !is_in_transaction {
             complete = input.position.get();
         }
     }
-    match input.position.get() - complete {
-        0 => {}
-        rest if is_last => importer.notify(format!(
-            "the last {rest} bytes are an incomplete command or transaction, and are left out"
-        )),
-        _ => {
-            return Err(Failure::usage(
-                "the file is cut off, and it is not the last one",
-            ));
-        }
-    }
-    importer.flush()
+    Ok(input.position.get() - complete)
 }
 
 /// Skips the end mark that `redis-cli --rdb -` leaves after a snapshot. No command starts like it.
@@ -141,9 +208,12 @@ fn skip_mark(input: &mut impl BufRead) -> io::Result<()> {
     Err(io::Error::other("unknown data follows the snapshot"))
 }
 
-/// An opcode follows the header, where a text would have a letter or a tab.
+/// An opcode or a type follows the header, where a text would have a letter or a tab.
 fn is_snapshot(head: &[u8]) -> bool {
-    RdbFile::version_of(head).is_some() && head.get(9).is_none_or(|opcode| *opcode >= 0xF5)
+    RdbFile::version_of(head).is_some()
+        && head
+            .get(9)
+            .is_none_or(|next| matches!(next, ..b'\t' | 0xF1..))
 }
 
 fn is_manifest(head: &[u8]) -> bool {

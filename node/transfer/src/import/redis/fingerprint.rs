@@ -21,8 +21,11 @@ pub(super) struct Fingerprint {
     pub(super) count: u64,
     /// The earliest expiry time of a field.
     field_expires_at: Option<u64>,
+    /// Whether the server cannot say when fields expire.
+    pub(super) are_field_expiries_unknown: bool,
     /// Sums of hashes.
     contents: u64,
+    field_expiries: u64,
     groups: u64,
 }
 
@@ -79,7 +82,7 @@ impl Fingerprint {
     }
 
     pub(super) fn add_field_expiry(&mut self, name: &[u8], time: u64) {
-        self.contents = self.contents.wrapping_add(hash((name, time)));
+        self.field_expiries = self.field_expiries.wrapping_add(hash((name, time)));
         self.field_expires_at = Some(self.field_expires_at.map_or(time, |first| first.min(time)));
     }
 
@@ -113,6 +116,9 @@ impl Fingerprint {
                 "the number of elements differs"
             }
             _ if self.contents != copy.contents => "the value differs",
+            _ if self.field_expiries != copy.field_expiries && !self.are_field_expiries_unknown => {
+                "the TTL of a field differs"
+            }
             _ if self.groups != copy.groups => {
                 "the last id, the consumer groups or the pending entries differ"
             }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure};
 use kelp_redis::arguments::shown;
-use kelp_redis::{DATABASE_COUNT, Reply, table};
+use kelp_redis::{DATABASE_COUNT, Kind, Reply, table};
 use kelp_wire::KEY_BYTES_MAX;
 
 use super::Result;
@@ -31,6 +31,11 @@ const BATCH_COUNT_MAX: usize = 2_048;
 const PROBLEMS_SHOWN_MAX: usize = 100;
 /// The start of a key that a message shows.
 const KEY_BYTES_SHOWN_MAX: usize = 200;
+/// The progress of a check is shown after this many keys or commands.
+const CHECKED_COUNT_STEP: u64 = 4_096;
+
+/// Eviction is a setting of the cluster, and a key's mark is no part of its data.
+pub(super) const NO_PROTECTION: &str = "the source protects keys from eviction; Kelp has no such mark, so keep its maxmemory-policy at noeviction";
 
 pub(super) struct Importer<'a> {
     pub(super) cluster: &'a mut dyn Server,
@@ -43,6 +48,8 @@ pub(super) struct Importer<'a> {
     pub(super) raise_revisions: Option<RaiseRevisions>,
     pub(super) key_count: u64,
     pub(super) command_count: u64,
+    /// Whether a write was queued.
+    pub(super) has_written: bool,
     /// Bytes of the current input that were read.
     pub(super) position: Rc<Cell<u64>>,
     /// The first problems.
@@ -50,7 +57,8 @@ pub(super) struct Importer<'a> {
     problem_count: u64,
     /// Commands that were executed and whose replies were lost.
     unchecked_count: u64,
-    missing_databases: BTreeSet<u64>,
+    /// Messages that are printed only once.
+    printed: BTreeSet<String>,
     progress: Progress,
     print: fn(&dyn Display),
     started_at: u64,
@@ -110,11 +118,12 @@ impl<'a> Importer<'a> {
             raise_revisions: None,
             key_count: 0,
             command_count: 0,
+            has_written: false,
             position: Rc::default(),
             problems: Vec::new(),
             problem_count: 0,
             unchecked_count: 0,
-            missing_databases: BTreeSet::new(),
+            printed: BTreeSet::new(),
             progress: Progress::hidden(),
             print,
             started_at: unix_millis(),
@@ -136,8 +145,8 @@ impl<'a> Importer<'a> {
         let database = u8::try_from(number)
             .ok()
             .filter(|number| *number < DATABASE_COUNT);
-        if database.is_none() && self.missing_databases.insert(number) {
-            self.report(format!(
+        if database.is_none() {
+            self.report_once(format!(
                 "database {number} is skipped: Kelp has {DATABASE_COUNT} databases"
             ));
         }
@@ -161,14 +170,34 @@ impl<'a> Importer<'a> {
             return Ok(false);
         }
         if !is_valid(key) {
-            let cause = format!("a key has 1 to {KEY_BYTES_MAX} bytes");
-            self.skip(database, key, &cause)?;
-            return Ok(false);
+            return self.skip_invalid(database, key);
         }
         if state.keys.insert(key.clone(), KeyState::Changed).is_none() && state.had_keys {
             self.write(database, command!["DEL", key.clone()])?;
         }
         Ok(true)
+    }
+
+    /// Prepares a key for a new value. Returns false if the key is skipped.
+    ///
+    /// A string needs nothing, because SET replaces any value. The caller records it afterwards.
+    pub(super) fn replace(&mut self, database: u8, key: &Bytes, kind: Kind) -> Result<bool> {
+        if !is_valid(key) {
+            return self.skip_invalid(database, key);
+        }
+        let state = self.database(database);
+        state.differences.remove(key);
+        if kind != Kind::String
+            && (state.keys.insert(key.clone(), KeyState::Changed).is_some() || state.had_keys)
+        {
+            self.write(database, command!["DEL", key.clone()])?;
+        }
+        Ok(true)
+    }
+
+    fn skip_invalid(&mut self, database: u8, key: &Bytes) -> Result<bool> {
+        let cause = format!("a key has 1 to {KEY_BYTES_MAX} bytes");
+        self.skip(database, key, &cause).map(|()| false)
     }
 
     /// Deletes a key and forgets it.
@@ -198,7 +227,7 @@ impl<'a> Importer<'a> {
         if is_full || database != self.batch_database {
             self.flush()?;
         }
-        self.batch_database = database;
+        (self.batch_database, self.has_written) = (database, true);
         self.batch_bytes += bytes;
         self.batch.push(command);
         Ok(())
@@ -241,6 +270,25 @@ impl<'a> Importer<'a> {
         self.progress.show(self.position.get(), note);
     }
 
+    /// Like `show_progress`, for a caller that reports each record.
+    pub(super) fn show_checked(&self, count: u64) {
+        if count.is_multiple_of(CHECKED_COUNT_STEP) {
+            self.show_progress(count);
+        }
+    }
+
+    pub(super) fn notify_once(&mut self, line: &str) {
+        if self.printed.insert(line.to_owned()) {
+            self.notify(line);
+        }
+    }
+
+    pub(super) fn report_once(&mut self, problem: String) {
+        if self.printed.insert(problem.clone()) {
+            self.report(problem);
+        }
+    }
+
     pub(super) fn notify(&self, line: impl Display) {
         (self.print)(&line);
     }
@@ -255,12 +303,7 @@ impl<'a> Importer<'a> {
     }
 
     pub(super) fn report_key(&mut self, database: u8, key: &[u8], problem: impl Display) {
-        let (start, rest) = key.split_at(key.len().min(KEY_BYTES_SHOWN_MAX));
-        let dots = if rest.is_empty() { "" } else { "..." };
-        self.report(format!(
-            "database {database}, key \"{}{dots}\": {problem}",
-            start.escape_ascii()
-        ));
+        self.report(format!("{}: {problem}", named(database, key)));
     }
 
     /// Prints the summary. After a failure it still tries to give the written keys their true TTLs.
@@ -268,9 +311,9 @@ impl<'a> Importer<'a> {
         let released = self.release_expiry();
         self.progress.finish();
         let hint = match released {
-            Ok(()) if self.key_count + self.command_count == 0 => "no key was imported",
-            Ok(()) => "the copy is incomplete",
-            Err(_) => "the copy is incomplete and its TTLs may be too long",
+            Ok(()) if !self.has_written => "no key was changed",
+            Ok(()) => "keys were written, and the copy is incomplete",
+            Err(_) => "keys were written, the copy is incomplete and its TTLs may be too long",
         };
         result.and(released).map_err(|failure| failure.hint(hint))?;
         if self.unchecked_count > 0 {
@@ -298,6 +341,16 @@ impl<'a> Importer<'a> {
             )),
         }
     }
+}
+
+/// A key, as a message shows it.
+pub(super) fn named(database: u8, key: &[u8]) -> String {
+    let (start, rest) = key.split_at(key.len().min(KEY_BYTES_SHOWN_MAX));
+    let dots = if rest.is_empty() { "" } else { "..." };
+    format!(
+        "database {database}, key \"{}{dots}\"",
+        start.escape_ascii()
+    )
 }
 
 fn is_valid(key: &[u8]) -> bool {

@@ -1,26 +1,29 @@
 //! Copies a running server, as its replica or by SCAN and DUMP. It never writes to the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use kelp_command::Failure;
-use kelp_redis::Reply;
 use kelp_redis::rdb::unseal;
+use kelp_redis::{Kind, Reply};
 
 use super::compare::Comparison;
 use super::connection::Connection;
-use super::importer::Importer;
+use super::importer::{Importer, KeyState, named};
 use super::readback::KEYS_PER_ROUND;
 use super::replica::Replica;
 use super::server::{
     BATCH_BYTES, Server, command, is_unknown_command, labelled, string, unexpected, unsigned,
 };
-use super::snapshot::Destination;
+use super::value::Destination;
 use super::{Address, RedisOptions, Result};
 
 /// Keys whose complete payloads are in memory together.
 const DUMPS_PER_ROUND: usize = 64;
+/// `KeyDB` ends each payload with this property, within that many bytes.
+const KEYDB_MARK: &[u8] = b"\xFA\x0Bmvcc-tstamp";
+const KEYDB_TAIL_BYTES: usize = 64;
 
 /// With `--follow`, this sets `is_following` and continues until the caller clears it.
 pub(super) fn import(
@@ -53,14 +56,7 @@ pub(super) fn import(
     }
     let step = format!("copying {endpoint} by SCAN and DUMP; writes during the copy may be missed");
     importer.begin(step, None);
-    match source.call(0, command!["FUNCTION", "DUMP"])? {
-        Reply::Bulk(payload) if unseal(&payload).is_some_and(|(body, _)| body.is_empty()) => {}
-        Reply::Bulk(payload) => {
-            importer.write(0, command!["FUNCTION", "RESTORE", payload, "REPLACE"])?;
-        }
-        reply if is_unknown_command(&reply) => {}
-        reply => importer.report(unexpected("FUNCTION DUMP", &reply).message),
-    }
+    copy_functions(importer, &mut source)?;
     scan_keys(importer, &mut source, |importer, source, database, keys| {
         keys.chunks(DUMPS_PER_ROUND)
             .try_for_each(|keys| copy_keys(importer, source, database, keys))
@@ -68,6 +64,29 @@ pub(super) fn import(
     importer.flush()?;
     if !options.no_compare {
         Comparison::with_server(importer, &mut source, &mut |_| Ok(()))?;
+    }
+    Ok(())
+}
+
+fn copy_functions(importer: &mut Importer<'_>, source: &mut dyn Server) -> Result<()> {
+    match source.call(0, command!["FUNCTION", "DUMP"])? {
+        Reply::Bulk(payload) if unseal(&payload).is_some_and(|(body, _)| body.is_empty()) => {}
+        Reply::Bulk(payload) => {
+            importer.write(0, command!["FUNCTION", "RESTORE", payload, "REPLACE"])?;
+        }
+        // Kvrocks has functions, but cannot dump them.
+        reply if is_unknown_command(&reply) => {
+            match source.call(0, command!["FUNCTION", "LIST"])? {
+                Reply::Array(libraries) if libraries.is_empty() => {}
+                Reply::Array(_) => importer.report(
+                    "the source cannot dump its function libraries: load them with FUNCTION LOAD"
+                        .into(),
+                ),
+                reply if is_unknown_command(&reply) => {}
+                reply => importer.report(unexpected("FUNCTION LIST", &reply).message),
+            }
+        }
+        reply => importer.report(unexpected("FUNCTION DUMP", &reply).message),
     }
     Ok(())
 }
@@ -125,11 +144,11 @@ pub(super) fn scan_keys(
     source: &mut dyn Server,
     mut visit: impl FnMut(&mut Importer<'_>, &mut dyn Server, u8, &[Bytes]) -> Result<()>,
 ) -> Result<()> {
-    for name in info(source, "keyspace")?.keys() {
-        let number = name
-            .strip_prefix("db")
-            .and_then(|number| number.parse().ok());
-        let Some(database) = number.and_then(|number| importer.select(number)) else {
+    let names = info(source, "keyspace")?.into_keys();
+    let listed = names.filter_map(|name| name.strip_prefix("db")?.parse().ok());
+    // Some servers count their keys only on demand.
+    for number in listed.chain([0]).collect::<BTreeSet<u64>>() {
+        let Some(database) = importer.select(number) else {
             continue;
         };
         let mut next = Some(Bytes::from("0"));
@@ -167,13 +186,54 @@ fn copy_keys(
                     .position
                     .update(|position| position + payload.len() as u64);
                 let to = Destination::new(database, key.clone(), expires_at);
-                importer.load_payload(to, payload)?;
+                importer.load_payload(&to, payload)?;
+                report_if_keydb(importer, &to, payload);
             }
-            [Reply::Bulk(_), _, other] => return Err(unexpected("PTTL", other)),
-            [other, _, _] => return Err(unexpected("DUMP", other)),
+            [Reply::Bulk(_), _, other] => {
+                return Err(unexpected(
+                    &format!("{}: PTTL", named(database, key)),
+                    other,
+                ));
+            }
+            [refusal, _, _] if refuses_every_dump(refusal) => {
+                return Err(unexpected("DUMP", refusal));
+            }
+            [other, _, _] => {
+                importer.report_key(
+                    database,
+                    key,
+                    format!("skipped: {}", unexpected("DUMP", other)),
+                );
+                importer
+                    .database(database)
+                    .keys
+                    .insert(key.clone(), KeyState::Skipped);
+            }
         }
     }
     Ok(())
+}
+
+/// Whether the server lacks DUMP, or the user may not run it.
+fn refuses_every_dump(reply: &Reply) -> bool {
+    is_unknown_command(reply) || matches!(reply, Reply::Error(text) if contains(text, b"'dump'"))
+}
+
+/// The payloads of `KeyDB` lack the TTLs that it can give to fields and members.
+fn report_if_keydb(importer: &mut Importer<'_>, to: &Destination, payload: &[u8]) {
+    let tail = &payload[payload.len().saturating_sub(KEYDB_TAIL_BYTES)..];
+    if contains(tail, KEYDB_MARK)
+        && let Some(KeyState::Copied(copy)) = importer.database(to.database).keys.get(&to.key)
+        && matches!(copy.kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet))
+    {
+        importer.report_once(
+            "KeyDB's DUMP leaves out any TTLs of fields and members: import its RDB file to keep them".into(),
+        );
+    }
+}
+
+fn contains(text: &[u8], part: &[u8]) -> bool {
+    text.windows(part.len()).any(|window| window == part)
 }
 
 /// The fields of a section of INFO.

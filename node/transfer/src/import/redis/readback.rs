@@ -5,11 +5,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kelp_redis::rdb::{Decoder, RdbError, unseal};
 use kelp_redis::{Kind, Reply};
 
 use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::{Fingerprint, STRING_PAGE_BYTES, hash};
+use super::importer::named;
 use super::server::{
     BATCH_BYTES, Command, Server, command, is_unknown_command, labelled, number, string, strings,
     unexpected, unsigned,
@@ -91,10 +93,10 @@ fn read(server: &mut dyn Server, database: u8, keys: &[Bytes]) -> Result<Vec<Rea
                     reader.steps.push(step);
                 }
                 _ => {
-                    let what = || format!("reading a key with {}", command[0].escape_ascii());
-                    reader
-                        .accept(step, &reply)
-                        .ok_or_else(|| unexpected(&what(), &reply))?;
+                    if reader.accept(step, &reply).is_none() {
+                        let (key, name) = (named(database, &reader.key), command[0].escape_ascii());
+                        return Err(unexpected(&format!("{key}: {name}"), &reply));
+                    }
                     if is_page && is_small {
                         reader.page_count = (2 * reader.page_count).min(PAGE_COUNT_MAX);
                     }
@@ -111,6 +113,8 @@ enum Step {
     Ttl,
     Type,
     String(usize),
+    /// A compressed bitmap, which GETRANGE does not read.
+    Bitmap,
     List,
     Scan(&'static str, Bytes),
     FieldExpiries(Vec<Bytes>),
@@ -143,6 +147,7 @@ impl Reader {
                 let last = first + STRING_PAGE_BYTES - 1;
                 command!["GETRANGE", key, first.to_string(), last.to_string()]
             }
+            Step::Bitmap => command!["DUMP", key],
             Step::List => {
                 let (first, last) = (self.found.count, self.found.count + self.page_count - 1);
                 command!["LRANGE", key, first.to_string(), last.to_string()]
@@ -183,6 +188,8 @@ impl Reader {
                 self.steps
                     .extend((page.len() == STRING_PAGE_BYTES).then_some(next));
             }
+            Step::Bitmap if *reply == Reply::Null => {}
+            Step::Bitmap => self.accept_payload(string(reply)?)?,
             Step::List => {
                 for element in strings(reply)? {
                     self.found.add(&element, &[]);
@@ -195,7 +202,9 @@ impl Reader {
                     .extend((cursor != "0").then_some(Step::Scan(name, cursor)));
                 self.accept_members(&page)?;
             }
-            Step::FieldExpiries(_) if is_unknown_command(reply) => {}
+            Step::FieldExpiries(_) if is_unknown_command(reply) => {
+                self.found.are_field_expiries_unknown = true;
+            }
             Step::FieldExpiries(names) => {
                 let times = names.into_iter().zip(items(reply)?);
                 self.field_expiries
@@ -237,6 +246,7 @@ impl Reader {
             .map_while(Kind::from_number)
             .find(|kind| kind.name() == name);
         self.steps = match self.found.kind {
+            None if name == "bitmap" => vec![Step::Bitmap],
             None => Vec::new(),
             Some(Kind::String) => vec![Step::String(0)],
             Some(Kind::List) => vec![Step::List],
@@ -245,6 +255,17 @@ impl Reader {
             Some(Kind::SortedSet) => vec![Step::Scan("ZSCAN", "0".into())],
             Some(Kind::Stream) => vec![Step::Groups, Step::LastId, Step::Entries("-".into())],
         };
+    }
+
+    fn accept_payload(&mut self, payload: &[u8]) -> Option<()> {
+        let (body, version) = unseal(payload)?;
+        let (mut decoder, mut owner) = (Decoder::new(body, u64::MAX), <[Bytes; 2]>::default());
+        let format = decoder.format(version).ok()?;
+        let read = decoder.value(format, &mut |element| {
+            self.found.add_element(format.kind, &element, &mut owner);
+            Ok(())
+        });
+        matches!(read, Ok(()) | Err(RdbError::Unfit(_))).then_some(())
     }
 
     fn accept_members(&mut self, page: &[Bytes]) -> Option<()> {

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use kelp_command::Failure;
 use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::{is, keyword, shown};
-use kelp_redis::rdb::ARRAY_TYPE_NAME;
+use kelp_redis::rdb::{NO_ARRAYS, NO_MEMBER_TTLS, NO_PATH_HASHES};
 use kelp_redis::table::{self, Flag};
 
 use super::Result;
-use super::importer::Importer;
+use super::importer::{Importer, NO_PROTECTION};
 use super::server::{BATCH_BYTES, Command, command, number, weight};
 use super::sizes::{command_excess, string_pieces};
-use super::snapshot::Destination;
+use super::value::Destination;
 
 /// A transaction is held in memory until its EXEC. Redis limits a client's input to this size.
 const TRANSACTION_BYTES_MAX: usize = 1 << 30;
@@ -26,10 +26,6 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    pub(super) fn is_in_transaction(&self) -> bool {
-        self.transaction.is_some()
-    }
-
     /// Takes the next command, which is not empty.
     pub(super) fn push(&mut self, importer: &mut Importer<'_>, command: Command) -> Result<()> {
         if is(&command[0], "multi") {
@@ -77,6 +73,8 @@ impl Replay {
             (b"function", [action, source]) if is(action, "load") => {
                 importer.write(0, command!["FUNCTION", "LOAD", "REPLACE", source.clone()])
             }
+            // A set with a TTL is skipped already, and a compressed bitmap is a string in Kelp.
+            (b"spersist" | b"bitconvert", _) => Ok(()),
             (b"function" | b"script", _) => importer.write(0, command),
             (b"move", [key, to]) => {
                 importer.transfer(self.database, key, database_number(to)?, key, true)
@@ -131,7 +129,10 @@ impl Importer<'_> {
                     (self.unix_millis)()
                 };
                 let expires_at = (ttl > 0).then(|| base.saturating_add(ttl));
-                self.load_payload(Destination::new(database, key.clone(), expires_at), payload)
+                self.load_payload(
+                    &Destination::new(database, key.clone(), expires_at),
+                    payload,
+                )
             }
             (b"xadd" | b"xtrim", _) => without_settled_options(command)
                 .map_or(Ok(()), |command| self.forward(database, command)),
@@ -141,15 +142,31 @@ impl Importer<'_> {
                 b"ardel" | b"ardelrange" | b"arinsert" | b"armset" | b"arring" | b"arseek"
                 | b"arset",
                 [key, ..],
-            ) => {
-                if !self.claim(database, key)? {
-                    return Ok(());
+            ) => self.skip_once(database, key, NO_ARRAYS),
+            (b"phset" | b"phmset" | b"phdel" | b"phpathdel", [key, ..]) => {
+                self.skip_once(database, key, NO_PATH_HASHES)
+            }
+            (b"saddex", [key, rest @ ..]) => match lasting_members(rest) {
+                Some(members) => {
+                    self.forward(database, [&["SADD".into(), key.clone()], members].concat())
                 }
-                let cause = format!("the type {ARRAY_TYPE_NAME} is not supported");
-                self.skip(database, key, &cause)
+                None => self.skip_once(database, key, NO_MEMBER_TTLS),
+            },
+            (b"spexpireat", [key, ..]) => self.skip_once(database, key, NO_MEMBER_TTLS),
+            (b"bitroarop", rest) => self.forward(database, [&["BITOP".into()], rest].concat()),
+            (b"bless", _) => {
+                self.notify_once(NO_PROTECTION);
+                Ok(())
             }
             _ => self.forward(database, command),
         }
+    }
+
+    fn skip_once(&mut self, database: u8, key: &Bytes, cause: &str) -> Result<()> {
+        if self.claim(database, key)? {
+            self.skip(database, key, cause)?;
+        }
+        Ok(())
     }
 
     fn forward(&mut self, database: u8, mut command: Command) -> Result<()> {
@@ -167,6 +184,11 @@ impl Importer<'_> {
         let keys: Vec<_> = spec.keys_of(&command).into_iter().cloned().collect();
         for key in &keys {
             if !self.claim(database, key)? {
+                let name = shown(&command[0]).to_uppercase();
+                for other in keys.iter().filter(|other| *other != key) {
+                    let problem = format!("{name} was left out, because it names a skipped key");
+                    self.report_key(database, other, problem);
+                }
                 return Ok(());
             }
         }
@@ -241,6 +263,15 @@ impl Importer<'_> {
 
 fn database_number(argument: &[u8]) -> Result<u64> {
     number(argument).ok_or_else(|| Failure::usage("invalid database number"))
+}
+
+/// The members of a SADDEX that sets no TTL. The source has already checked its condition.
+fn lasting_members(arguments: &[Bytes]) -> Option<&[Bytes]> {
+    let is_settled = |word: &&Bytes| ["mnx", "mxx", "keepttl"].iter().any(|name| is(word, name));
+    match &arguments[arguments.iter().take_while(is_settled).count()..] {
+        [word, _count, members @ ..] if is(word, "members") => Some(members),
+        _ => None,
+    }
 }
 
 /// Removes the options of XADD and XTRIM that have no effect on a replica. Redis refuses LIMIT with

@@ -156,9 +156,10 @@ fn synchronize(
     offset: String,
 ) -> Result<(Connection<'_>, Bytes)> {
     let mut connection = Connection::open(address)?;
-    // Both are optional. The first allows a snapshot without a file, the second Valkey's own format.
+    // Both are optional. The first allows a snapshot without a file, the second Valkey's
+    // newest format. Without it, Valkey sends nothing if it has a key of a newer type.
     connection.call_once(command!["REPLCONF", "capa", "eof"])?;
-    connection.call_once(command!["REPLCONF", "version", "9.0.0"])?;
+    connection.call_once(command!["REPLCONF", "version", "255.255.255"])?;
     connection.send(&[command!["PSYNC", history, offset]])?;
     next_line(&mut connection).map(|reply| (connection, reply))
 }

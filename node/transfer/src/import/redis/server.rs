@@ -104,7 +104,17 @@ pub(super) fn labelled(reply: &Reply) -> Option<(Bytes, Vec<Bytes>)> {
     }
 }
 
-/// Whether the server is too old for the command.
+/// Whether the server does not have the command or subcommand.
 pub(super) fn is_unknown_command(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(text) if text.starts_with(b"ERR unknown command"))
+    let starts = [
+        "err unknown command",
+        "err unknown subcommand",
+        "err no such subcommand",
+    ];
+    let is_unknown = |text: Vec<u8>| {
+        starts
+            .iter()
+            .any(|start| text.starts_with(start.as_bytes()))
+    };
+    matches!(reply, Reply::Error(text) if is_unknown(text.to_ascii_lowercase()))
 }

@@ -2,7 +2,9 @@
 
 mod files;
 mod large;
+mod recent;
 mod servers;
+mod tls;
 
 use std::io::Cursor;
 
@@ -65,6 +67,7 @@ impl Memory {
             path: "file".into(),
             contents,
             bytes: None,
+            start: None,
         };
         let files = Files::open(file).unwrap();
         self.with(|importer| files.import(importer, RedisOptions::default()))
@@ -124,7 +127,10 @@ fn the_comparison_finds_each_kind_of_difference() {
         ("lmove list list left right", "the value differs"),
         ("zincrby large-zset 1e-16 a", "the value differs"),
         ("hset large-hash a 2", "the value differs"),
-        ("hpersist large-ttls fields 1 c", "the value differs"),
+        (
+            "hpersist large-ttls fields 1 c",
+            "the TTL of a field differs",
+        ),
         ("srem intset16 1", "the number of elements differs"),
         ("pexpireat compressed 4000000000001", "the TTL differs"),
         ("pexpire text 5", "the TTL differs"),

@@ -31,6 +31,8 @@ impl Default for Columns {
 pub(crate) enum Layout {
     /// The lines of `kelp export` in tsv.
     Lines,
+    /// The same, unless they turn out to be a spreadsheet's.
+    GuessedLines,
     /// JSON objects, in sequence or in an array.
     Objects(Columns),
     /// Rows below a header, separated by one of these.
@@ -57,21 +59,16 @@ impl Layout {
         let has_tab = lines.next().is_some_and(|line| line.contains(&b'\t'));
         let is_json = matches!(head.trim_ascii_start().first(), Some(b'{' | b'['));
         let ends_with = |endings: &[&str]| endings.iter().any(|ending| plain.ends_with(ending));
-        if ends_with(&[".jsonl", ".ndjson", ".json"]) && (is_json || plain == name || !has_tab) {
+        let has_json_name = ends_with(&[".jsonl", ".ndjson", ".json"]);
+        let is_unnamed_json = is_json && !has_tab && !ends_with(&[".csv"]);
+        if is_unnamed_json || (has_json_name && (is_json || plain == name || !has_tab)) {
             return Self::json(columns);
         }
         match columns {
             Some(columns) => Self::Table(columns, DELIMITERS),
             None if ends_with(&[".csv"]) && !has_tab => Self::csv(None),
-            None => Self::Lines,
+            None => Self::GuessedLines,
         }
-    }
-
-    /// Whether the first line of tsv, which has no header, could be one.
-    pub(crate) fn is_like_header(head: &[u8]) -> bool {
-        let mut lines = without_bom(head).split(|byte| matches!(byte, b'\n' | b'\r'));
-        let first = lines.next().unwrap_or_default();
-        first.eq_ignore_ascii_case(b"key\tvalue")
     }
 
     /// The layout for `--format jsonl`.

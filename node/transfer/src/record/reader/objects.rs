@@ -1,6 +1,9 @@
-//! Reads JSON objects, in sequence or in an array.
+//! Reads JSON objects, in sequence or in an array. The array may be the `kvs` of etcd's export.
 
 use std::io::BufRead;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::counted::Counted;
 use super::{Columns, LINE_BYTES_MAX, ReadError, Record, RecordError};
@@ -10,7 +13,33 @@ pub(super) struct Objects {
     columns: Columns,
     state: ArrayState,
     object: Vec<u8>,
+    /// The text of etcd's export up to its array, with the opening bracket.
+    envelope: Option<Vec<u8>>,
 }
+
+/// What `etcdctl get -w json` writes, without its records.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Envelope {
+    #[serde(rename = "header")]
+    _header: IgnoredAny,
+    #[serde(rename = "kvs")]
+    _records: [(); 0],
+    #[serde(rename = "count")]
+    _count: Option<IgnoredAny>,
+    /// Whether a limit has left keys out.
+    #[serde(default)]
+    more: bool,
+}
+
+impl Envelope {
+    fn of(before: &[u8], after: &[u8]) -> Option<Self> {
+        serde_json::from_slice(&[before, b"]", after].concat()).ok()
+    }
+}
+
+/// Far more than etcd writes before or after its records.
+const ENVELOPE_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ArrayState {
@@ -29,14 +58,22 @@ impl Objects {
     ) -> Result<Self, ReadError> {
         text.skip_blanks()?;
         let mut state = ArrayState::Outside;
-        if text.peek()? == Some(b'[') {
-            text.consume(1)?;
+        let head = text.available()?;
+        let bracket = head
+            .iter()
+            .take(ENVELOPE_BYTES_MAX)
+            .position(|byte| *byte == b'[');
+        let before = bracket.map(|index| head[..=index].to_vec());
+        let envelope = before.filter(|before| Envelope::of(before, b"}").is_some());
+        if envelope.is_some() || bracket == Some(0) {
+            text.consume(envelope.as_ref().map_or(1, Vec::len))?;
             state = ArrayState::First;
         }
         Ok(Self {
             columns,
             state,
             object: Vec::new(),
+            envelope,
         })
     }
 
@@ -65,6 +102,9 @@ impl Objects {
                 text.consume(1)?;
                 text.skip_blanks()?;
                 self.state = ArrayState::Outside;
+                if let Some(problem) = self.close_envelope(text)? {
+                    return Err(fault(text, problem));
+                }
                 return match text.peek()? {
                     None => Ok(None),
                     Some(_) => Err(fault(text, "something stands behind the end of the array")),
@@ -88,6 +128,28 @@ impl Objects {
         }
         text.end_line()?;
         Ok(Some(record))
+    }
+
+    /// Reads what follows the array of etcd's export. Returns what is wrong with it.
+    fn close_envelope<R: BufRead>(
+        &self,
+        text: &mut Counted<R>,
+    ) -> Result<Option<&'static str>, ReadError> {
+        let Some(before) = &self.envelope else {
+            return Ok(None);
+        };
+        let mut after = Vec::new();
+        while let Some(byte) = text.peek()?.filter(|_| after.len() < ENVELOPE_BYTES_MAX) {
+            after.push(byte);
+            text.consume(1)?;
+        }
+        Ok(match Envelope::of(before, &after) {
+            None => Some("etcd's export does not end after its records"),
+            Some(Envelope { more: true, .. }) => {
+                Some("etcd has more keys: export them without --limit")
+            }
+            Some(_) => None,
+        })
     }
 
     /// Reads up to the object's closing brace. For other input, reads one line for the error.

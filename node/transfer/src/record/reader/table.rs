@@ -9,14 +9,21 @@ use std::io::BufRead;
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
 use super::counted::Counted;
+use super::quoting::Quoting;
 use super::{Columns, LINE_BYTES_MAX, ReadError, Record, RecordError, is_blank};
-use crate::record::parse_time;
+use crate::record::{foreign, parse_time};
 
 /// The most lines of a title above the header.
 const TITLE_LINES_MAX: usize = 10;
 
+/// How MySQL writes NULL.
+const NULL: &[u8] = br"\N";
+const BACKSLASH_HINT: &str = "a backslash is no escape here: write the file again with doubled quotes, as Spark does \
+                              with the option escape set to a quote, or as JSON";
+
 pub(super) struct Table {
     reader: Reader,
+    delimiter: u8,
     header: Header,
     row: Row,
 }
@@ -30,6 +37,8 @@ struct Header {
     expires: Option<usize>,
     /// Columns without a name, which must be empty unless the others were named.
     unnamed: Vec<usize>,
+    /// Columns that are not imported, and may say that a record is no lasting string.
+    describing: Vec<(usize, String)>,
     /// Whether the header has blanks after delimiters. Those in the rows are then no data either.
     has_blanks: bool,
 }
@@ -39,6 +48,9 @@ struct Header {
 struct Row {
     bytes: Vec<u8>,
     ends: Vec<usize>,
+    quoting: Quoting,
+    /// Whether the key or the value is MySQL's NULL.
+    has_null: bool,
 }
 
 impl Row {
@@ -60,10 +72,8 @@ impl Table {
         loop {
             let number = text.line();
             let has_line = text.read_line(&mut line)?;
-            // Excel's `sep=` line names the delimiter.
-            if let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', _] = line[..] {
-                let declared = delimiters.iter().position(|one| line.last() == Some(one));
-                delimiters = declared.map_or(delimiters, |index| &delimiters[index..=index]);
+            if let Some(declared) = declared(&line, delimiters) {
+                delimiters = declared;
                 continue;
             }
             if has_line && is_blank(&line) {
@@ -96,20 +106,39 @@ impl Table {
         }
     }
 
-    /// A table of keys and values, with the first of `delimiters` that is in its first line.
+    /// A table of keys and values. The delimiter is a tab, or the only one in all its first lines.
     pub(super) fn without_header<R: BufRead>(
         text: &mut Counted<R>,
-        delimiters: &[u8],
+        mut delimiters: &[u8],
     ) -> Result<Self, ReadError> {
-        let head = text.available()?.trim_ascii_start();
-        let splits = |delimiter: &&u8| names(head, **delimiter).0.len() > 1;
-        let delimiter = delimiters.iter().find(splits).or(delimiters.first());
+        let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        let first = text.available()?.split(is_line_end).next();
+        if let Some(declared) = declared(first.unwrap_or_default(), delimiters) {
+            delimiters = declared;
+            text.read_line(&mut Vec::new())?;
+        }
+        let (line, head) = (text.line(), text.available()?.trim_ascii_start());
+        let mut found = delimiters.to_vec();
+        found.retain(|delimiter| names(head, *delimiter).0.len() > 1);
+        if found.len() > 1 && found[0] != b'\t' {
+            let lines = head.split_inclusive(is_line_end);
+            let lines =
+                lines.filter(|line| line.last().is_some_and(is_line_end) && !is_blank(line));
+            found.retain(|delimiter| lines.clone().all(|line| line.contains(delimiter)));
+            if found.len() != 1 {
+                let problem =
+                    "the separator is not clear: name it in a first line such as sep=;".to_owned();
+                return Err(ReadError::Format { line, problem });
+            }
+        }
+        let delimiter = found.first().or(delimiters.first());
         let header = Header {
             columns: 2,
             key: 0,
             value: 1,
             expires: None,
             unnamed: Vec::new(),
+            describing: Vec::new(),
             has_blanks: false,
         };
         Ok(Self::new(header, *delimiter.expect("a layout names one")))
@@ -118,6 +147,7 @@ impl Table {
     fn new(header: Header, delimiter: u8) -> Self {
         Self {
             reader: ReaderBuilder::new().delimiter(delimiter).build(),
+            delimiter,
             header,
             row: Row::default(),
         }
@@ -138,20 +168,38 @@ impl Table {
             let is_empty = fields.last().is_none_or(|end| *end == 0)
                 || (fields.len() == 1 && self.row.field(0).trim_ascii().is_empty());
             if !is_empty {
-                let record = self.record();
-                return record
+                if self.row.has_null {
+                    let problem =
+                        format!("\\N is MySQL's NULL, or else needs quotes; {BACKSLASH_HINT}");
+                    return Err(ReadError::Format { line, problem });
+                }
+                let (count, columns) = (fields.len(), self.header.columns);
+                if count != columns {
+                    return Err(self.misshapen(
+                        line,
+                        format!("{count} columns, and the header has {columns}"),
+                    ));
+                }
+                return self
+                    .record()
                     .map(Some)
                     .map_err(|error| ReadError::Line { line, error });
             }
         }
     }
 
+    /// The error for a row whose quotes or columns are wrong.
+    fn misshapen(&self, line: u64, problem: String) -> ReadError {
+        if self.row.quoting.has_escaped_quote {
+            let problem = format!("{problem}; {BACKSLASH_HINT}");
+            return ReadError::Format { line, problem };
+        }
+        let error = RecordError::Table(problem);
+        ReadError::Line { line, error }
+    }
+
     fn record(&self) -> Result<Record, RecordError> {
         let wrong = |problem: String| Err(RecordError::Table(problem));
-        let (count, columns) = (self.row.ends.len(), self.header.columns);
-        if count != columns {
-            return wrong(format!("{count} columns, and the header has {columns}"));
-        }
         let key = self.row.field(self.header.key);
         let value = self.row.field(self.header.value);
         if key.is_empty() {
@@ -163,6 +211,9 @@ impl Table {
         }
         if str::from_utf8(key).is_err() || str::from_utf8(value).is_err() {
             return wrong("not UTF-8: name the encoding, as in --encoding windows-1252".to_owned());
+        }
+        for (index, name) in &self.header.describing {
+            foreign::check_field(name, &String::from_utf8_lossy(self.row.field(*index)))?;
         }
         let expires = self.header.expires.map(|index| self.row.field(index));
         let expires = expires.filter(|time| !time.is_empty());
@@ -179,12 +230,8 @@ impl Table {
     fn read_row<R: BufRead>(&mut self, text: &mut Counted<R>) -> Result<bool, ReadError> {
         let line = text.line();
         let mut length = 0_usize;
-        let mut quotes = 0_usize;
-        let wrong = |problem: String| {
-            let error = RecordError::Table(problem);
-            Err(ReadError::Line { line, error })
-        };
         self.row.ends.clear();
+        (self.row.quoting, self.row.has_null) = (Quoting::default(), false);
         loop {
             if length == self.row.bytes.len() {
                 let wanted = (length * 2).clamp(1 << 10, LINE_BYTES_MAX + 1);
@@ -193,7 +240,7 @@ impl Table {
             let (available, output) = (text.available()?, &mut self.row.bytes[length..]);
             let (result, read, written) = self.reader.read_field(available, output);
             let taken = available.get(..read).unwrap_or_default();
-            quotes += taken.split(|byte| *byte == b'"').count() - 1;
+            self.row.quoting.take(taken, self.delimiter);
             text.consume(read)?;
             length += written;
             let is_last = match result {
@@ -202,17 +249,23 @@ impl Table {
                 ReadFieldResult::End => return Ok(false),
                 ReadFieldResult::Field { record_end } => record_end,
             };
+            let index = self.row.ends.len();
             self.row.ends.push(length);
-            if is_last && quotes.is_multiple_of(2) {
+            let is_quoted = self.row.quoting.end_field(is_last);
+            let is_quoted =
+                is_quoted.map_err(|problem| self.misshapen(line, problem.to_owned()))?;
+            let is_imported = index == self.header.key || index == self.header.value;
+            self.row.has_null |= is_imported && !is_quoted && self.row.field(index) == NULL;
+            if is_last {
                 text.end_pair()?;
                 return Ok(true);
             }
-            if is_last {
-                return wrong("a double quote without another: is a value not closed?".to_owned());
-            }
             let columns = self.header.columns;
-            if self.row.ends.len() > columns {
-                return wrong(format!("more columns than the {columns} of the header"));
+            if index >= columns {
+                return Err(self.misshapen(
+                    line,
+                    format!("more columns than the {columns} of the header"),
+                ));
             }
             while self.header.has_blanks && text.peek()? == Some(b' ') {
                 text.consume(1)?;
@@ -230,16 +283,21 @@ impl Header {
         let listed = names.join("', '");
         let missing = |name: &str| {
             format!(
-                "no column '{name}' in the header '{listed}': name yours with --key and --value"
+                "no column '{name}' in the header '{listed}': name yours with --key and --value, \
+                 or give --format csv --no-header if this line is a record"
             )
         };
         let key = key.ok_or_else(|| missing(&columns.key))?;
         let value = value.ok_or_else(|| missing(&columns.value))?;
         let taken = [Some(key), Some(value), expires];
-        let left = names
+        let others = names
             .iter()
             .enumerate()
-            .filter(|(index, _)| !columns.are_named && !taken.contains(&Some(*index)));
+            .filter(|(index, _)| !taken.contains(&Some(*index)));
+        let describing = others
+            .clone()
+            .filter(|(_, name)| foreign::describes_key(name, columns));
+        let left = others.filter(|_| !columns.are_named);
         let (unnamed, lost): (Vec<_>, Vec<_>) = left.partition(|(_, name)| name.trim().is_empty());
         if let Some((_, name)) = lost.first() {
             return Err(format!(
@@ -252,9 +310,21 @@ impl Header {
             value,
             expires,
             unnamed: unnamed.into_iter().map(|(index, _)| index).collect(),
+            describing: describing
+                .map(|(index, name)| (index, name.clone()))
+                .collect(),
             has_blanks,
         })
     }
+}
+
+/// The delimiters that remain if this is Excel's `sep=` line.
+fn declared<'a>(line: &[u8], delimiters: &'a [u8]) -> Option<&'a [u8]> {
+    let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', named] = line else {
+        return None;
+    };
+    let index = delimiters.iter().position(|one| one == named);
+    Some(index.map_or(delimiters, |index| &delimiters[index..=index]))
 }
 
 fn index_of(names: &[String], wanted: &str) -> Result<Option<usize>, String> {

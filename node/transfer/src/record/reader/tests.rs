@@ -137,23 +137,184 @@ fn blanks_after_the_commas_of_a_header_are_skipped_in_all_rows() {
 }
 
 #[test]
-fn tsv_of_a_spreadsheet_is_noticed_and_can_be_read_as_such() {
-    let sign = |text: &str| {
-        let mut reader = RecordReader::new(text.as_bytes(), Layout::Lines).unwrap();
-        while reader.next().unwrap().is_some() {}
-        reader.take_spreadsheet_sign()
+fn tsv_of_a_spreadsheet_is_refused_and_can_be_read_as_such() {
+    for (text, line, sign, second) in [
+        ("a\t1\nb\t\"2, \"\"x\"\"\"\n", 2, "quotes", "b=2, \"x\""),
+        ("\"a\"\t1\n\"b\"\t2\n", 1, "quotes", "b=2"),
+        ("a\t1\r\nb\t\"2, 3\"\r\n", 2, "quotes", "b=2, 3"),
+        ("b\t\"1\"\na\t2\n", 1, "quotes", "a=2"),
+        (
+            "a\t1\nb\tC:\\temp\\new\n",
+            2,
+            "a Windows path",
+            r"b=C:\temp\new",
+        ),
+        (
+            "a\t1\nb\t\\\\nas\\reports\n",
+            2,
+            "a Windows path",
+            r"b=\\nas\reports",
+        ),
+        ("a\t1\nb\t..\\tools\n", 2, "a Windows path", r"b=..\tools"),
+        ("a\t1\r\nb\tSHOP\\tom\r\n", 2, "a backslash", r"b=SHOP\tom"),
+        ("Key\tValue\na\t1\n", 1, "a header", "a=1"),
+        ("Prices\t\n\t\na\t1\n", 1, "a title", "a=1"),
+    ] {
+        let expected = format!("line {line}: the format is not clear, because it has {sign}");
+        check_refused(Layout::GuessedLines, text, &expected);
+        assert_eq!(read(Layout::Lines, text).1, None, "{text}");
+        assert_eq!(read(Layout::rows(), text).0[1], second);
+    }
+    check(
+        Layout::csv(None),
+        "Prices\t\n\t\nkey\tvalue\na\t1\n",
+        &["a=1"],
+    );
+    let mut reader = RecordReader::new(&b"a\t\xE9\n"[..], Layout::GuessedLines).unwrap();
+    assert!(
+        reader
+            .next()
+            .unwrap_err()
+            .to_string()
+            .contains("--encoding")
+    );
+}
+
+#[test]
+fn ordinary_exports_need_no_mark_to_be_recognized() {
+    for text in [
+        "a\t\nb\t1\nc\tC:\\\\temp\nd\tsee:\\nbelow\ne\t\"x\" or \"y\"\nf\t\"JSON\"\ng\tQ:\\nWhy\n",
+        "key\tvalue\n",
+        "b\t1\\n2\na\t3\n",
+    ] {
+        assert_eq!(read(Layout::GuessedLines, text), read(Layout::Lines, text));
+    }
+}
+
+#[test]
+fn backslashes_before_quotes_are_refused_unless_the_row_is_valid_with_them() {
+    for row in [
+        r#""{\"a\":1}""#,
+        r#""say \"go\"""#,
+        r#""x\",y""#,
+        "\"x\\\"\"\nb,\"y\"",
+        r"\N",
+    ] {
+        let fault = read(Layout::csv(None), &format!("key,value\na,{row}\n"))
+            .1
+            .unwrap();
+        assert!(
+            fault.starts_with("line 2") && fault.contains("a backslash is no escape"),
+            "{fault}"
+        );
+    }
+    check_refused(
+        Layout::csv(None),
+        "key,value\na,\"x\"y\n",
+        "line 2: text follows a closing quote",
+    );
+    let valid = "key,value\na,\"C:\\data\\\"\nb,\"\\N\"\nc,{\"x\":\"y\"}\n";
+    check(
+        Layout::csv(None),
+        valid,
+        &[r"a=C:\data\", r"b=\N", r#"c={"x":"y"}"#],
+    );
+}
+
+#[test]
+fn rows_without_a_header_need_one_clear_separator() {
+    let read = |text: &str| {
+        let mut reader = RecordReader::new(text.as_bytes(), Layout::rows()).ok()?;
+        Some(reader.next().unwrap().unwrap().0.value)
     };
-    let quoted = "a\t1\nb\t\"2, \"\"x\"\"\"\nc\t3\n";
-    assert_eq!(sign(quoted), Some((2, "quotes")));
-    check(Layout::rows(), quoted, &["a=1", "b=2, \"x\"", "c=3"]);
-    let path = "a\tC:\\temp\\new\n";
-    assert_eq!(sign(path), Some((1, "a Windows path")));
-    check(Layout::rows(), path, &["a=C:\\temp\\new"]);
-    let titled = "Prices\t\n\t\nkey\tvalue\na\t1\n";
-    assert_eq!(sign(titled), Some((1, "a title")));
-    check(Layout::csv(None), titled, &["a=1"]);
-    let exported = "a\t\nb\t\nc\tC:\\\\temp\nd\tsee:\\nbelow\ne\t\"x\" or \"y\"\n";
-    assert_eq!(sign(exported), None);
+    assert_eq!(read("a,x;y\nb,z\n"), Some(b"x;y".to_vec()));
+    assert_eq!(read("a;1,5\nb;2,5\n"), None);
+    assert_eq!(read("sep=;\na;1,5\nb;2,5\n"), Some(b"1,5".to_vec()));
+}
+
+#[test]
+fn the_base64_of_consul_and_etcd_is_decoded() {
+    let kvs = r#"[{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"MQ=="},
+        {"key":"Yg==","create_revision":3,"mod_revision":3,"version":1}]"#;
+    let etcd =
+        |rest: &str| format!(r#"{{"header":{{"revision":3}},"kvs":{kvs}{rest}"#).replace('\n', "");
+    for text in [
+        r#"[{"key":"a","flags":0,"value":"MQ=="},{"key":"b","flags":0,"value":"","namespace":"default"}]"#,
+        r#"{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","ModifyIndex":1} {"LockIndex":0,"Key":"b","Flags":0,"Value":null,"ModifyIndex":1}"#,
+        kvs,
+        &etcd(r#","count":2}"#),
+    ] {
+        for columns in [
+            None,
+            Some(named("key", "value")),
+            Some(named("Key", "Value")),
+        ] {
+            check(Layout::json(columns), text, &["a=1", "b="]);
+        }
+    }
+    check(
+        Layout::json(None),
+        &kvs.replace("version", "expires_ms"),
+        &["a=1@1", "b=@1"],
+    );
+    let flagged = r#"{"key":"a","flags":7,"value":"MQ=="}"#;
+    check(Layout::json(Some(named("key", "value"))), flagged, &["a=1"]);
+    for (text, expected) in [
+        (
+            &flagged.replace('7', r#"0,"other":1"#)[..],
+            "line 1: the value may be Consul's base64",
+        ),
+        (flagged, "line 1: Consul's flags 7 would be lost"),
+        (
+            r#"{"key":"a","flags":0,"value":"a b"}"#,
+            "line 1: not base64",
+        ),
+        (
+            &kvs.replace("\"version\"", "\"lease\""),
+            "line 1: 'lease' is 1",
+        ),
+        (
+            &etcd(r#","more":true,"count":9}"#),
+            "line 1: not a record: etcd has more keys",
+        ),
+        (
+            &etcd(""),
+            "line 1: not a record: etcd's export does not end",
+        ),
+    ] {
+        check_refused(Layout::json(None), text, expected);
+    }
+}
+
+#[test]
+fn naming_columns_drops_no_type_ttl_or_database() {
+    let columns = || Some(named("key", "value"));
+    for (name, text) in [
+        ("type", "hash"),
+        ("TTL", "60"),
+        ("expire_at", "2030-01-01"),
+        ("db", "2"),
+        ("encoding", "base64"),
+    ] {
+        let expected = format!("'{name}' is {text}, but");
+        let object = format!(r#"{{"size":1,"key":"a","value":"1","{name}":"{text}"}}"#);
+        check_refused(Layout::json(None), &object, &format!("line 1: {expected}"));
+        check_refused(
+            Layout::json(columns()),
+            &object,
+            &format!("line 1: {expected}"),
+        );
+        let table = format!("key,value,{name}\na,1,\nb,2,{text}\n");
+        check_refused(
+            Layout::csv(columns()),
+            &table,
+            &format!("line 3: {expected}"),
+        );
+    }
+    let lasting = r#"{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}"#;
+    check(Layout::json(columns()), lasting, &["a=1"]);
+    let own = r#"{"id":"a","type":"list","expires":"12/30","ttl":5}"#;
+    check(Layout::json(Some(named("id", "ttl"))), own, &["a=5"]);
 }
 
 #[test]
@@ -307,25 +468,42 @@ fn a_name_and_the_first_line_say_the_layout() {
     }
     assert_eq!(layout("x.csv", "key,value"), Layout::csv(None));
     assert_eq!(layout("x.CSV.gz", "key;value"), Layout::csv(None));
-    assert!(Layout::is_like_header(b"\xef\xbb\xbfKey\tvalue\r\na\t1"));
-    assert!(!Layout::is_like_header(b"key\tvalues"));
+    assert_eq!(
+        layout(
+            "-", "[
+	{"
+        ),
+        Layout::json(None)
+    );
     // An export writes tsv also under the last two names.
     for name in ["x.tsv", "x.txt", "-", "x", "X.JSON", "x.csv"] {
-        assert_eq!(layout(name, "a\t1"), Layout::Lines, "{name}");
+        assert_eq!(layout(name, "a\t1"), Layout::GuessedLines, "{name}");
     }
 }
 
 proptest! {
     #[test]
     fn arbitrary_text_never_panics(text in proptest::collection::vec(any::<u8>(), 0..120)) {
-        for layout in [Layout::Lines, Layout::json(None), Layout::csv(None)] {
-            for begin in ["", "[", "{\"key\":\"a\"", "key,value\n"] {
+        for layout in [Layout::GuessedLines, Layout::json(None), Layout::csv(None), Layout::rows()] {
+            for begin in ["", "[", "{\"key\":\"a\"", "key,value\n", "{\"header\":0,\"kvs\":["] {
                 let text = [begin.as_bytes(), &text].concat();
                 if let Ok(mut reader) = RecordReader::new(&text[..], layout.clone()) {
                     while let Ok(Some(_)) = reader.next() {}
                 }
             }
         }
+    }
+
+    #[test]
+    fn an_export_is_never_taken_for_a_spreadsheet(
+        records in proptest::collection::btree_map("key|é?[\"\\\\a]{1,3}", "value|(C:|[\"\\\\\t\n.a ]){0,6}", 0..5),
+    ) {
+        let mut text = Vec::new();
+        for (key, value) in &records {
+            crate::record::encode(crate::record::Format::Tsv, key.as_bytes(), value.as_bytes(), None, &mut text);
+        }
+        let expected = records.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        prop_assert_eq!(read(Layout::GuessedLines, str::from_utf8(&text).unwrap()), (expected, None));
     }
 
     #[test]

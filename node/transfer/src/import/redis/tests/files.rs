@@ -170,7 +170,9 @@ fn a_repeated_import_replaces_its_keys_and_keeps_all_others() {
 fn a_cut_off_transaction_is_left_out_completely() {
     let tail = log("multi; incr k; incr k; exec");
     for length in 0..=tail.len() {
-        let mut copy = Memory::of(&[&log("set k 1"), &tail[..length]].concat());
+        let mut copy = Memory::default();
+        let (result, _) = copy.import(&[&log("set k 1"), &tail[..length]].concat());
+        assert_eq!(result.is_ok(), length % tail.len() == 0, "{length}");
         let expected = if length == tail.len() { "3" } else { "1" };
         assert_eq!(copy.query(0, "get k"), expected, "{length}");
     }
@@ -304,11 +306,12 @@ fn a_manifest_orders_its_files_and_only_the_last_may_be_cut_off() {
     };
     let import = |importer: &mut Importer<'_>| open()?.import(importer, RedisOptions::default());
     let mut copy = Memory::default();
-    assert_eq!(copy.with(import).0, Ok(Exit::Done));
+    assert_eq!(copy.with(import).0.unwrap_err().exit, Exit::Negative);
     assert_eq!(copy.query(0, "get integer"), "-7000012");
     write("o ne", b"*2\r\n");
     let failure = copy.with(import).0.unwrap_err();
     assert!(failure.message.contains("not the last"), "{failure}");
+    assert_eq!(copy.query(0, "get integer"), "-7000012");
     write(
         "a.manifest",
         b"file base seq 1 type b\nfile ../x seq 1 type i\n",
@@ -326,5 +329,39 @@ fn records_are_not_mistaken_for_redis_files() {
         "file a seq 1 type\tb\n",
     ] {
         assert!(!Files::recognise(head.as_bytes()), "{head}");
+    }
+}
+
+#[test]
+fn a_damaged_file_changes_no_key_and_a_damaged_pipe_says_that_it_has() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut damaged = SNAPSHOT.to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(&damaged).unwrap();
+    for (bytes, cause) in [
+        (damaged.clone(), "checksum"),
+        ([&damaged[..], &log("set text new")].concat(), "checksum"),
+        (encoder.finish().unwrap(), "checksum"),
+        ([SNAPSHOT, b"junk"].concat(), "not in the Redis protocol"),
+    ] {
+        let (path, mut copy) = (
+            directory.path().join("file"),
+            Memory::of(&log("set text old")),
+        );
+        write_atomically(&path, &bytes).unwrap();
+        let files = Files::open(Opened::open(&path).unwrap()).unwrap();
+        let (result, _) = copy.with(|importer| files.import(importer, RedisOptions::default()));
+        let message = result.unwrap_err().message;
+        assert!(
+            message.contains(cause) && message.ends_with("no key was changed"),
+            "{message}"
+        );
+        assert_eq!(copy.query(0, "keys *; get text"), "text old");
+        let message = copy.failure(&bytes).message;
+        assert!(
+            message.contains("may be wrong; keys were written"),
+            "{message}"
+        );
     }
 }

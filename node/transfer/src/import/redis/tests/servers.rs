@@ -18,6 +18,8 @@ struct Script {
     /// The reply to the first PSYNC. The connection is closed at the ACK that follows.
     first: Vec<u8>,
     has_backlog: bool,
+    /// Starts of commands, each with the reply that replaces that of `data`.
+    replies: Vec<(&'static str, Reply)>,
 }
 
 impl Script {
@@ -29,6 +31,7 @@ impl Script {
             first: [head.as_bytes(), SNAPSHOT, mark.as_bytes(), &stream[..70]].concat(),
             stream,
             has_backlog: true,
+            replies: Vec::new(),
         }
     }
 
@@ -46,6 +49,15 @@ impl Script {
                 .map(|word| str::from_utf8(word).unwrap())
                 .collect();
             let encoded = |reply: Reply| reply.encode(RespVersion::V2).to_vec();
+            let line = words.join(" ");
+            if let Some((_, reply)) = self
+                .replies
+                .iter()
+                .find(|(start, _)| line.starts_with(start))
+            {
+                socket.write_all(&encoded(reply.clone()))?;
+                continue;
+            }
             socket.write_all(&match words[..] {
                 ["REPLCONF", "ACK", _] if is_first => return Ok(()),
                 ["REPLCONF", "ACK", _] => continue,
@@ -80,12 +92,12 @@ impl Script {
         let address = parse(&address).unwrap().unwrap();
         std::thread::scope(|scope| {
             let importing = scope.spawn(|| {
-                let result = std::panic::catch_unwind(|| {
+                let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
                     let (mut copy, is_following) = (Memory::default(), AtomicBool::new(false));
                     let (result, _) = copy
                         .with(|importer| live::import(importer, &address, options, &is_following));
                     (result, copy)
-                });
+                }));
                 is_done.store(true, Ordering::SeqCst);
                 TcpStream::connect(endpoint).unwrap();
                 result.unwrap()
@@ -110,7 +122,7 @@ impl Script {
 }
 
 fn parse(text: &str) -> Result<Option<Address>> {
-    Address::parse(text, &|_| None)
+    Address::parse(text, &SourceTls::default(), &|_| None)
 }
 
 #[test]
@@ -148,6 +160,73 @@ fn a_refused_psync_leads_to_a_scan_unless_the_import_must_follow() {
 }
 
 #[test]
+fn a_scan_copies_what_the_source_can_dump() {
+    let scan = |replies: &[(&'static str, Reply)]| {
+        let script = Script {
+            replies: replies.to_vec(),
+            ..Script::new("", "")
+        };
+        let options = RedisOptions {
+            scan: true,
+            ..RedisOptions::default()
+        };
+        let (result, mut copy) = script.import("redis://HOST", options);
+        (
+            result.unwrap_or_else(|failure| failure.exit),
+            copy.query(0, "exists stream; exists text"),
+        )
+    };
+    let error = |text: &'static str| Reply::Error(text.into());
+    let no_dump = ("FUNCTION DUMP", error("ERR no such subcommand"));
+    let keydb = kelp_redis::rdb::seal(b"\x02\x03\x01a\x01b\x013\xFA\x0Bmvcc-tstamp\x010".to_vec());
+    // The string "a\0\xFF" as a compressed bitmap.
+    let bitmap = recent::payload(
+        b"\x21\x03\x23\x01\0\0\0\0\0\0\0\0\0\0\0\x3B\x30\0\0\x01\0\0\x0A\0\x03\0\x01\0\x01\0\x07\0\0\0\x10\0\x07\0",
+    );
+    let as_bitmap = [
+        ("TYPE text", Reply::Simple("bitmap".into())),
+        ("GETRANGE text", error("WRONGTYPE")),
+        ("DUMP text", Reply::Bulk(bitmap)),
+    ];
+    for (replies, exit, found) in [
+        (&[no_dump.clone()][..], Exit::Done, ":1 :1"),
+        (
+            &[no_dump, ("FUNCTION LIST", Reply::bulks(["l".into()]))],
+            Exit::Negative,
+            ":1 :1",
+        ),
+        (
+            &[("DUMP stream", error("ERR not supported"))],
+            Exit::Negative,
+            ":0 :1",
+        ),
+        (
+            &[("DUMP stream", Reply::bulk("damaged payload"))],
+            Exit::Negative,
+            ":0 :1",
+        ),
+        (
+            &[("DUMP", error("NOPERM to run the 'dump' command"))],
+            Exit::Refused,
+            ":0 :0",
+        ),
+        (
+            &[("DUMP small-set", Reply::Bulk(keydb))],
+            Exit::Negative,
+            ":1 :1",
+        ),
+        (
+            &[("HPEXPIRETIME", error("ERR unknown command"))],
+            Exit::Done,
+            ":1 :1",
+        ),
+        (&as_bitmap, Exit::Done, ":1 :1"),
+    ] {
+        assert_eq!(scan(replies), (exit, found.to_owned()), "{replies:?}");
+    }
+}
+
+#[test]
 fn no_message_has_the_password() {
     let (refused, _) = Script::new("", "").import("redis://:secret@HOST", RedisOptions::default());
     let invalid = [
@@ -155,7 +234,7 @@ fn no_message_has_the_password() {
         "redis://u:secret:1",
         "redis://:secret@h/16",
         "redis://:secret%@h",
-        "rediss://:secret@h",
+        "rediss://:secret@h/x",
         "rdis://:secret@h",
         "redis://h?password=secret",
     ];
@@ -175,7 +254,7 @@ fn addresses_have_defaults_and_take_the_password_from_the_environment() {
         ),
         ("redis://a/b@c@[::1]:7/15", r#"[::1]:7 [b"a/b@c"] Some(15)"#),
     ] {
-        let address = Address::parse(text, &|_| Some("variable".into()));
+        let address = Address::parse(text, &SourceTls::default(), &|_| Some("variable".into()));
         let address = address.unwrap().unwrap();
         let (endpoint, login, database) = (address.endpoint, address.login, address.database);
         assert_eq!(format!("{endpoint} {login:?} {database:?}"), expected);
