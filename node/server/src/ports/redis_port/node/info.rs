@@ -77,6 +77,7 @@ const SENTINEL_SECTIONS: [Section; 5] = [
 pub(crate) async fn info(
     context: &RedisContext,
     credential: Credential,
+    is_cluster: bool,
     names: &[Bytes],
 ) -> Result<Reply> {
     let wants = |title: &str| is_selected(title, names);
@@ -86,7 +87,7 @@ pub(crate) async fn info(
     let mut sections = texts_of(context, &SECTIONS, names);
     if wants("Keyspace") {
         let rights = rights_of(context, credential)?;
-        sections.push(section_text("Keyspace", &keyspace_lines(context, &rights)));
+        sections.push(section_text("Keyspace", &keyspace_lines(context, &rights, is_cluster)));
     }
     Ok(Reply::text(sections.join("\r\n")))
 }

@@ -12,6 +12,7 @@ use kelp_seams::Monotonic;
 use crate::base::lock::lock;
 use crate::observe::{Activity, HandshakeRefusal};
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::node::cluster::topology::{own_slots, served_slots};
 
 /// The rates are means over the last 1.25 to 1.5 seconds. In Redis it is 1.6.
 const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
@@ -121,8 +122,15 @@ pub(super) async fn wait_for_estimate(context: &RedisContext) {
     }
 }
 
-/// The databases in which the user may read all keys.
-pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights) -> Vec<String> {
+/// The databases in which the user may read all keys. Cluster clients add the counts of all nodes,
+/// so each reports its share of the shard's.
+pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights, is_cluster: bool) -> Vec<String> {
+    let served = served_slots(context);
+    let own = if is_cluster { own_slots(context) } else { served.clone() };
+    let share = |count: u64| {
+        let below = |slot: usize| count * slot.saturating_sub(served.start) as u64 / served.len().max(1) as u64;
+        below(own.end) - below(own.start)
+    };
     let is_readable = |counts: &&DatabaseCounts| {
         counts.database < DATABASE_COUNT && rights.read_all_keys_in(counts.database)
     };
@@ -130,11 +138,11 @@ pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights) -> Vec<Str
         format!(
             "db{}:keys={},expires={},avg_ttl={},subexpiry={},exact={}",
             counts.database,
-            counts.keys,
-            counts.expiring_keys,
+            share(counts.keys),
+            share(counts.expiring_keys),
             counts.ttl_mean.as_millis(),
-            counts.keys_with_expiring_fields,
-            u8::from(counts.is_exact)
+            share(counts.keys_with_expiring_fields),
+            u8::from(counts.is_exact && own == served)
         )
     };
     let databases = known_estimate(context).databases;
