@@ -35,7 +35,7 @@ mod writer;
 use crate::table::commands;
 
 pub use decoder::{Decoder, RdbError, unseal};
-pub use dialect::{Dialect, LONG_STRING_PROPERTY, REVISION_PROPERTY, STREAM_SETTING_PROPERTY};
+pub use dialect::{Dialect, LONG_STRING_PROPERTY, REVISION_PROPERTY};
 pub use element::Element;
 pub use encoder::{put_length, put_string, seal, seal_as};
 pub use file::{NO_ARRAYS, NO_PATH_HASHES, RdbFile, Section};
@@ -48,7 +48,9 @@ pub use writer::{RdbOptions, RdbPiece, RdbTotals, RdbWriter};
 
 pub(crate) use listpack::SizeForm;
 pub(crate) use parts::{PAGE_COUNT, PIECE_BYTES};
-pub(crate) use payload::{NODE_ENTRIES_MAX, put_id, put_node, put_raw_id};
+pub(crate) use payload::{
+    NO_STATISTICS, NODE_ENTRIES_MAX, put_id, put_node, put_producer, put_raw_id,
+};
 
 /// The opcode before the source of a function library.
 pub const OPCODE_FUNCTION: u8 = 245;

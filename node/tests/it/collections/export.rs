@@ -189,9 +189,34 @@ fn each_loss_has_the_exit_code_1_unless_a_flag_asks_for_it() {
         kelp.check(line, code, text);
     }
     assert_eq!(kelp.succeeds(&format!("export {less}")), "a\t1\n");
-    redis(&cluster, "XADD s 1 f v; XCFGSET s IDMP-MAXSIZE 7");
-    kelp.check("export x.rdb --prefix s", 1, "the settings of 1 stream");
+    redis(
+        &cluster,
+        "XADD s 9000000000000 f v; XCFGSET s IDMP-MAXSIZE 7",
+    );
+    redis(
+        &cluster,
+        "XADD s IDMP p m MAXLEN 1 * f v; XGROUP CREATE s g 0",
+    );
+    redis(
+        &cluster,
+        "XREADGROUP GROUP g c STREAMS s >; XNACK s g FAIL IDS 1 9000000000000-1",
+    );
+    kelp.check("export x.rdb --prefix s", 1, "ids and limits for 1 stream");
     kelp.succeeds("export x.rdb --prefix s --rdb-for redis-8.8");
+    let export = "export --prefix s --format jsonl --without functions";
+    let stream = kelp.succeeds(export);
+    for part in [
+        r#"["message","p","m","9000000000000-1"]"#,
+        r#"["released","g","#,
+    ] {
+        assert!(stream.contains(part), "{stream}");
+    }
+    kelp.succeeds("export x.jsonl --prefix s --without functions");
+    for file in ["x.rdb", "x.jsonl"] {
+        redis(&cluster, "DEL s");
+        kelp.succeeds(&format!("import {file}"));
+        assert_eq!(kelp.succeeds(export), stream, "{file}");
+    }
     let resumed = "export --resume-after z --database 0 --without functions";
     kelp.check(resumed, 1, "the tsv lacks 1 TTL, 2 collections");
     let resumed = "export --format jsonl --resume-after a --resume-database 16";

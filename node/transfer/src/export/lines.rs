@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use kelp_command::{Failure, terminal};
 use kelp_redis::Kind;
-use kelp_redis::rdb::{
-    self, Element, LONG_STRING_PROPERTY, RdbError, RdbFile, STREAM_SETTING_PROPERTY, Section,
-};
+use kelp_redis::rdb::{self, Element, LONG_STRING_PROPERTY, RdbError, RdbFile, Section};
 
 use super::output::Output;
 use super::parts::PartWriter;
@@ -33,8 +31,6 @@ pub(super) struct Head {
     pub(super) expires_ms: Option<u64>,
     /// A string is in parts only if it is longer than a value may be.
     pub(super) kind: Kind,
-    /// The numbers of XCFGSET, if a stream has its own.
-    pub(super) settings: Vec<Bytes>,
     is_in_parts: bool,
     format: rdb::Format,
 }
@@ -74,7 +70,7 @@ impl<'a> Lines<'a> {
 
     /// Writes the functions on the way. Only shard 0 has them, before its keys.
     fn next_head(&mut self, file: &mut File<'_>) -> Result<Option<Head>, Failure> {
-        let (mut is_long_string, mut settings) = (false, Vec::new());
+        let mut is_long_string = false;
         while let Some(section) = file.next_section()? {
             match section {
                 Section::Key {
@@ -92,7 +88,6 @@ impl<'a> Lines<'a> {
                         } else {
                             format.kind
                         },
-                        settings,
                         is_in_parts: format.kind != Kind::String,
                         format,
                     }));
@@ -104,9 +99,6 @@ impl<'a> Lines<'a> {
                 Section::Function(source) => {
                     function::encode(&source, &mut self.output.bytes);
                     self.output.buffered.records += 1;
-                }
-                Section::Property(name, number) if name == STREAM_SETTING_PROPERTY => {
-                    settings.push(number);
                 }
                 Section::Property(name, _) => is_long_string = name == LONG_STRING_PROPERTY,
                 _ => return Err(RdbError::Malformed("section of an export").into()),

@@ -84,10 +84,10 @@ fn of_node(totals: RdbTotals) -> impl Iterator<Item = String> {
          --rdb-for redis-8.8` or `--format jsonl` keeps them released",
         counted(totals.lost_releases, "pending id")
     );
-    let settings = format!(
-        "this server has no XCFGSET, so the file lacks the settings of {}: `kelp export --rdb-for \
-         redis-8.8` or `--format jsonl` keeps them",
-        counted(totals.lost_stream_settings, "stream")
+    let idempotence = format!(
+        "this server has no IDMP, so the file lacks its ids and limits for {}: `kelp export \
+         --rdb-for redis-8.8` or `--format jsonl` keeps them",
+        counted(totals.lost_idempotence, "stream")
     );
     let keys = format!(
         "Redis has 16 databases, so the file lacks {} of the others: {AS_JSONL} them, and \
@@ -104,7 +104,7 @@ fn of_node(totals: RdbTotals) -> impl Iterator<Item = String> {
     let losses = [
         (totals.lost_field_ttls > 0).then_some(fields),
         (totals.lost_releases > 0).then_some(releases),
-        (totals.lost_stream_settings > 0).then_some(settings),
+        (totals.lost_idempotence > 0).then_some(idempotence),
         (totals.lost_keys > 0).then_some(keys),
         (totals.withheld_keys > 0).then_some(withheld),
         totals.has_withheld_functions.then(|| functions.to_owned()),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use kelp_command::Failure;
+use kelp_redis::ConsumerImage;
 use kelp_redis::rdb::Element;
 
 use super::lines::Head;
@@ -81,20 +82,39 @@ impl<'a> PartWriter<'a> {
                 active_at,
             } => {
                 self.end_consumer()?;
-                // The file has such a consumer only to own the entries that XNACK has released.
-                let exists = !name.is_empty() || seen_at != 0;
+                let exists = !ConsumerImage::stands_for_none(&name, seen_at);
                 self.owner = name.clone();
                 let (group, active_at) = (self.group.clone(), optional(active_at));
                 self.consumer =
                     exists.then(|| vec!["consumer".into(), group, name, text(&seen_at), active_at]);
                 return Ok(());
             }
+            Element::Idempotence { seconds, size } => {
+                self.end_consumer()?;
+                vec!["idempotence".into(), text(&seconds), text(&size)]
+            }
+            Element::Message(message) => {
+                vec![
+                    "message".into(),
+                    message.producer,
+                    message.id,
+                    text(&message.entry),
+                ]
+            }
             Element::Pending(entry) => {
                 let (group, owner) = (self.group.clone(), self.owner.clone());
                 let (id, count) = (text(&entry.id), text(&entry.delivery_count));
-                match entry.delivered_at {
-                    0 if owner.is_empty() => vec!["released".into(), group, id, count],
-                    time => vec!["pending".into(), group, owner, id, count, text(&time)],
+                if entry.is_released(&owner) {
+                    vec!["released".into(), group, id, count]
+                } else {
+                    vec![
+                        "pending".into(),
+                        group,
+                        owner,
+                        id,
+                        count,
+                        text(&entry.delivered_at),
+                    ]
                 }
             }
         };
@@ -103,9 +123,6 @@ impl<'a> PartWriter<'a> {
 
     pub(super) fn finish(mut self) -> Result<(), Failure> {
         self.end_consumer()?;
-        if let [seconds, size] = &self.head.settings[..] {
-            self.add(vec!["settings".into(), seconds.clone(), size.clone()])?;
-        }
         self.part.has_more = false;
         self.write_part();
         Ok(())

@@ -167,19 +167,30 @@ fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> 
             owner,
             &[id, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"],
         ),
-        (b"settings", [seconds, size]) => command(&[
-            b"XCFGSET",
-            key,
-            b"IDMP-DURATION",
-            seconds,
-            b"IDMP-MAXSIZE",
-            size,
-        ]),
+        (b"idempotence", [seconds, size]) => limits_command(key, seconds, size),
+        (b"message", [producer, id, entry]) => message_command(key, producer, id, entry),
         (b"released", [group, id, count]) => {
             claim(group, b"", &[id, b"RETRYCOUNT", count, b"RELEASED"])
         }
         _ => return None,
     })
+}
+
+/// Sets the limits of IDMP.
+pub(crate) fn limits_command(key: &[u8], seconds: &[u8], size: &[u8]) -> Vec<Bytes> {
+    command(&[
+        b"XCFGSET",
+        key,
+        b"IDMP-DURATION",
+        seconds,
+        b"IDMP-MAXSIZE",
+        size,
+    ])
+}
+
+/// Remembers a message of IDMP.
+pub(crate) fn message_command(key: &[u8], producer: &[u8], id: &[u8], entry: &[u8]) -> Vec<Bytes> {
+    command(&[b"XCFGSET", key, b"IDMP-RECORD", producer, id, entry])
 }
 
 pub(crate) fn command(words: &[&[u8]]) -> Vec<Bytes> {

@@ -9,9 +9,6 @@ pub const REVISION_PROPERTY: &[u8] = b"kelp-revision";
 /// fields are offsets, so that its reader needs neither its zeros nor all of it in memory.
 pub const LONG_STRING_PROPERTY: &[u8] = b"kelp-long-string";
 
-/// In [`Dialect::Records`], the property with each of the two numbers of XCFGSET, before its stream.
-pub const STREAM_SETTING_PROPERTY: &[u8] = b"kelp-stream-setting";
-
 /// Who reads a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {

@@ -205,6 +205,9 @@ fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)>
     })?;
     let (mut elements, mut names) = (Vec::new(), BTreeSet::new());
     let result = decoder.value(format, &mut |element| {
+        if element.is_of_idempotence() && !context.has_features(MIGRATION_FEATURES) {
+            return Ok(());
+        }
         context.charge(ROW_WORK + element.bytes() as u64)?;
         // A small compressed payload can hold far more elements than a request can write.
         context.require(elements.len() as u64, WRITE_WORK)?;

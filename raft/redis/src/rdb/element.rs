@@ -4,7 +4,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::{PendingImage, StreamId};
+use crate::{MessageImage, PendingImage, StreamId};
 
 /// About the sizes of an `Element` and a `Bytes`. They are fixed because budgets depend on them.
 pub(super) const ELEMENT_BYTES: usize = 96;
@@ -13,7 +13,7 @@ pub(super) const STRING_BYTES: usize = 32;
 /// One part of a value. Times are in Unix milliseconds.
 ///
 /// A stream is its entries in order, its `Counters`, and then its groups. Each group is followed by
-/// its consumers, and each consumer by its pending entries.
+/// its consumers, and each consumer by its pending entries. `Idempotence` and its messages may come last.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Element {
     /// A string, an element of a list or a member of a set.
@@ -53,12 +53,26 @@ pub enum Element {
     },
     /// An entry that was delivered and is not acknowledged.
     Pending(PendingImage),
+    /// The limits of a stream that has other ones than the defaults of IDMP, or has messages.
+    Idempotence {
+        /// For how long it remembers a message.
+        seconds: u64,
+        /// How many messages it remembers of each producer.
+        size: u64,
+    },
+    /// A message whose retry adds no entry.
+    Message(MessageImage),
 }
 
 impl Element {
     /// A score as ZSCORE shows it.
     pub fn score_text(score: f64) -> String {
         crate::number::format_float(score)
+    }
+
+    /// Whether it is a part of what a stream keeps for IDMP.
+    pub fn is_of_idempotence(&self) -> bool {
+        matches!(self, Self::Idempotence { .. } | Self::Message(_))
     }
 
     /// About the memory that it holds.
@@ -73,7 +87,8 @@ impl Element {
                 Self::Entry(_, fields) => {
                     fields.iter().map(|field| STRING_BYTES + field.len()).sum()
                 }
-                Self::Counters { .. } | Self::Pending(_) => 0,
+                Self::Message(message) => message.producer.len() + message.id.len(),
+                Self::Counters { .. } | Self::Pending(_) | Self::Idempotence { .. } => 0,
             }
     }
 }

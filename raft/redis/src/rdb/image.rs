@@ -1,7 +1,7 @@
 //! Converts between the image of a stream and its sequence of elements.
 
 use super::Element;
-use crate::{ConsumerImage, GroupImage, StreamImage};
+use crate::{ConsumerImage, GroupImage, IdempotenceImage, StreamImage};
 
 pub(super) fn to_elements(image: StreamImage) -> Vec<Element> {
     let entry = |(id, fields)| Element::Entry(id, fields);
@@ -25,6 +25,15 @@ pub(super) fn to_elements(image: StreamImage) -> Vec<Element> {
             });
             elements.extend(consumer.pending.into_iter().map(Element::Pending));
         }
+    }
+    if let Some(IdempotenceImage {
+        seconds,
+        size,
+        messages,
+    }) = image.idempotence
+    {
+        elements.push(Element::Idempotence { seconds, size });
+        elements.extend(messages.into_iter().map(Element::Message));
     }
     elements
 }
@@ -67,6 +76,14 @@ pub(super) fn from_elements(elements: Vec<Element>) -> Option<StreamImage> {
                 let group = image.groups.last_mut()?;
                 group.consumers.last_mut()?.pending.push(entry);
             }
+            Element::Idempotence { seconds, size } => {
+                image.idempotence = Some(IdempotenceImage {
+                    seconds,
+                    size,
+                    messages: Vec::new(),
+                });
+            }
+            Element::Message(message) => image.idempotence.as_mut()?.messages.push(message),
             Element::Plain(_) | Element::Scored(..) | Element::Field(..) => return None,
         }
     }

@@ -5,7 +5,7 @@
 use bytes::{BufMut, Bytes};
 use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
-use super::dialect::{Dialect, LONG_STRING_PROPERTY, STREAM_SETTING_PROPERTY};
+use super::dialect::{Dialect, LONG_STRING_PROPERTY};
 use super::writer::{RdbOptions, RdbTotals, put_key, put_property};
 use super::{put_length, put_string};
 use crate::collection::{Collection, cursor};
@@ -152,15 +152,6 @@ impl Parts {
             }
             Kind::Stream => {
                 let stream = StreamExport::new(context, collection, options.dialect)?;
-                match (stream.settings, options.dialect) {
-                    (None, _) | (_, Dialect::Redis8_8) => {}
-                    (Some(settings), Dialect::Records) => {
-                        for number in settings {
-                            put_property(out, STREAM_SETTING_PROPERTY, number);
-                        }
-                    }
-                    (Some(_), _) => totals.lost_stream_settings += 1,
-                }
                 self.put_key(stream.type_number(), out, totals);
                 self.rest = Rest::Stream(Box::new(stream));
                 return Ok(());

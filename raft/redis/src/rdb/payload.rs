@@ -6,15 +6,21 @@ use super::Element;
 use super::encoder::{put_length, put_string, seal, seal_as};
 use super::listpack::{Listpack, SizeForm};
 use super::stream::FLAG_SAME_FIELDS;
-use crate::{Kind, StreamId};
+use crate::{Kind, MessageImage, StreamId};
 
 /// The first version that has hash fields with an expiry time.
 const FIELD_EXPIRY_VERSION: u16 = 12;
+/// The first version that has the producers of a stream.
+const IDEMPOTENCE_VERSION: u16 = 13;
+/// Ends those producers. The counts of added and repeated messages begin again in a copy.
+pub(crate) const NO_STATISTICS: [u8; 2] = [0, 0];
 /// The entries of a stream node, as in Redis' default configuration.
 pub(crate) const NODE_ENTRIES_MAX: usize = 100;
 
 /// The payload of a value. The elements must be those of its type, in the order of [`Element`].
 pub fn encode_payload(kind: Kind, elements: &[Element]) -> Bytes {
+    let (elements, idempotence) =
+        elements.split_at(elements.partition_point(|element| !element.is_of_idempotence()));
     let expiries = elements.iter().filter_map(|element| match element {
         Element::Field(_, _, expiry) => *expiry,
         _ => None,
@@ -27,7 +33,8 @@ pub fn encode_payload(kind: Kind, elements: &[Element]) -> Bytes {
         Kind::Hash if base.is_some() => 24,
         Kind::Hash => 4,
         Kind::SortedSet => 5,
-        Kind::Stream => 21,
+        Kind::Stream if idempotence.is_empty() => 21,
+        Kind::Stream => 26,
     }];
     out.extend(base.into_iter().flat_map(u64::to_le_bytes));
     match kind {
@@ -53,7 +60,12 @@ pub fn encode_payload(kind: Kind, elements: &[Element]) -> Bytes {
             _ => put_stream_part(&mut out, elements, index),
         }
     }
-    if base.is_some() {
+    if let [Element::Idempotence { seconds, size }, messages @ ..] = idempotence {
+        put_length(&mut out, *seconds);
+        put_length(&mut out, *size);
+        put_producers(&mut out, messages);
+        seal_as(out, IDEMPOTENCE_VERSION)
+    } else if base.is_some() {
         seal_as(out, FIELD_EXPIRY_VERSION)
     } else {
         seal(out)
@@ -166,6 +178,28 @@ fn put_stream_part(out: &mut Vec<u8>, elements: &[Element], index: usize) {
         }
         Element::Pending(entry) => put_raw_id(out, entry.id),
         _ => {}
+    }
+}
+
+fn put_producers(out: &mut Vec<u8>, messages: &[Element]) {
+    let messages = messages.iter().filter_map(|element| match element {
+        Element::Message(message) => Some(message),
+        _ => None,
+    });
+    let messages: Vec<_> = messages.collect();
+    let producers = messages.chunk_by(|one, other| one.producer == other.producer);
+    put_length(out, producers.clone().count() as u64);
+    producers.for_each(|messages| put_producer(out, messages));
+    out.extend(NO_STATISTICS);
+}
+
+/// Appends a producer, which has at least one message.
+pub(crate) fn put_producer(out: &mut Vec<u8>, messages: &[&MessageImage]) {
+    put_string(out, &messages[0].producer);
+    put_length(out, messages.len() as u64);
+    for message in messages {
+        put_string(out, &message.id);
+        put_id(out, message.entry);
     }
 }
 

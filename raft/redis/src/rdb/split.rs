@@ -50,7 +50,7 @@ pub fn split_payload(payload: &[u8], done_count: usize) -> Result<Vec<Bytes>> {
     let read = decoder.value(format, &mut |element| {
         let depth = match element {
             Element::Counters { .. } => Some(0),
-            Element::Group { .. } => Some(1),
+            Element::Group { .. } | Element::Idempotence { .. } => Some(1),
             Element::Consumer { .. } => Some(2),
             _ => None,
         };

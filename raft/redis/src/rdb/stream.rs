@@ -13,7 +13,8 @@ use super::decoder::{Decoder, RdbError, Result, require};
 use super::element::STRING_BYTES;
 use super::packed::{Packed, Packing};
 use super::value::Sink;
-use crate::{PendingImage, StreamId};
+use crate::types::stream::DEFAULT_LIMITS;
+use crate::{MessageImage, PendingImage, StreamId};
 
 const FLAG_DELETED: u8 = 1;
 /// The entry has the field names of its node, and stores only values.
@@ -71,7 +72,7 @@ impl<R: Read> Decoder<R> {
             self.consumers(revision, sink)?;
         }
         if revision >= 4 {
-            self.skip_producers()?;
+            self.producers(sink)?;
         }
         Ok(())
     }
@@ -125,12 +126,20 @@ impl<R: Read> Decoder<R> {
         Ok(require(pending.is_empty(), "pending entry")?)
     }
 
-    fn skip_producers(&mut self) -> Result<()> {
-        let _limits = (self.length()?, self.length()?);
-        for _ in 0..self.length()? {
-            let _producer = self.string()?;
+    fn producers<E: From<RdbError>>(&mut self, sink: Sink<'_, E>) -> Result<(), E> {
+        let (seconds, size) = (self.length()?, self.length()?);
+        let producer_count = self.length()?;
+        if producer_count > 0 || (seconds, size) != DEFAULT_LIMITS {
+            sink(Element::Idempotence { seconds, size })?;
+        }
+        for _ in 0..producer_count {
+            let producer = self.string()?;
             for _ in 0..self.length()? {
-                let _message = (self.string()?, self.id()?);
+                sink(Element::Message(MessageImage {
+                    producer: producer.clone(),
+                    id: self.string()?,
+                    entry: self.id()?,
+                }))?;
             }
         }
         let _statistics = (self.length()?, self.length()?);

@@ -49,8 +49,8 @@ pub struct RdbTotals {
     pub lost_field_ttls: u64,
     /// The pending entries that XNACK has released, and that were written with an owner.
     pub lost_releases: u64,
-    /// The streams that were written without what XCFGSET has set.
-    pub lost_stream_settings: u64,
+    /// The streams that were written without their limits and messages of IDMP.
+    pub lost_idempotence: u64,
     /// The keys that were left out because Redis does not have their database.
     pub lost_keys: u64,
     /// The keys that were left out for lack of a right.
@@ -265,7 +265,7 @@ impl RdbTotals {
         self.keys += other.keys;
         self.lost_field_ttls += other.lost_field_ttls;
         self.lost_releases += other.lost_releases;
-        self.lost_stream_settings += other.lost_stream_settings;
+        self.lost_idempotence += other.lost_idempotence;
         self.lost_keys += other.lost_keys;
         self.withheld_keys += other.withheld_keys;
         self.has_withheld_functions |= other.has_withheld_functions;

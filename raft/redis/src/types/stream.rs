@@ -36,6 +36,8 @@ use crate::{Direction, Error, Result};
 
 pub(crate) use export::StreamExport;
 pub(crate) use group::groups_unchanged_since;
+pub(crate) use idempotence::DEFAULT_LIMITS;
+pub use idempotence::automatic_id;
 pub(crate) use read::without_claim_option;
 pub(crate) use transfer::{fill, read_all};
 

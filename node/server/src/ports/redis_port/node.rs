@@ -78,7 +78,13 @@ impl NodeCall {
         Ok(match command {
             ServerCommand::Info if self.is_sentinel => sentinel_info(context, &self.arguments[1..]),
             ServerCommand::Info => {
-                let info = info(context, self.actor.credential, self.is_cluster, &self.arguments[1..]).await?;
+                let info = info(
+                    context,
+                    self.actor.credential,
+                    self.is_cluster,
+                    &self.arguments[1..],
+                )
+                .await?;
                 if self.is_cluster {
                     with_cluster_mode(context, info)
                 } else {

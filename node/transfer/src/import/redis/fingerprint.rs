@@ -57,6 +57,8 @@ impl Fingerprint {
             }
             Element::Consumer { name, .. } => owner[1] = name.clone(),
             Element::Pending(entry) => self.add_position(entry.id.to_string().as_bytes(), owner),
+            // No command lists them.
+            Element::Idempotence { .. } | Element::Message(_) => {}
         }
     }
 

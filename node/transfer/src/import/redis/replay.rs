@@ -12,6 +12,7 @@ use super::importer::{Importer, NO_PROTECTION};
 use super::server::{BATCH_BYTES, Command, command, number, weight};
 use super::sizes::{command_excess, string_pieces};
 use super::value::Destination;
+use crate::record::collection::message_command;
 
 /// A transaction is held in memory until its EXEC. Redis limits a client's input to this size.
 const TRANSACTION_BYTES_MAX: usize = 1 << 30;
@@ -135,9 +136,11 @@ impl Importer<'_> {
                 )
             }
             (b"xadd" | b"xtrim", _) => without_settled_options(command)
-                .map_or(Ok(()), |command| self.forward(database, command)),
-            // They only concern the recognition of retries, which the source has done.
-            (b"xcfgset" | b"xidmprecord", _) => Ok(()),
+                .into_iter()
+                .try_for_each(|command| self.forward(database, command)),
+            (b"xidmprecord", [key, producer, id, entry]) => {
+                self.forward(database, message_command(key, producer, id, entry))
+            }
             (
                 b"ardel" | b"ardelrange" | b"arinsert" | b"armset" | b"arring" | b"arseek"
                 | b"arset",
@@ -277,14 +280,13 @@ fn lasting_members(arguments: &[Bytes]) -> Option<&[Bytes]> {
 /// Removes the options of XADD and XTRIM that have no effect on a replica. Redis refuses LIMIT with
 /// an exact threshold from clients, but replicates that form.
 ///
-/// Returns `None` for an XADD that the source recognised as a retry. Redis replicates it unchanged,
-/// while one that added an entry has that entry's id in place of `*`.
-fn without_settled_options(mut command: Command) -> Option<Command> {
-    let (mut at, mut is_idempotent) = (2, false);
+/// An XADD that the source recognised as a retry gives no command. Redis replicates it unchanged,
+/// while one that added an entry has that entry's id in place of `*`. Its message takes a second command.
+fn without_settled_options(mut command: Command) -> Vec<Command> {
+    let (mut at, mut idempotence) = (2, Vec::new());
     let is_sign = |word: &Bytes| word == "=" || word == "~";
     while let Some(word) = command.get(at) {
         let word = keyword(word);
-        is_idempotent |= word.starts_with(b"idmp");
         let (kept, removed) = match &word[..] {
             b"maxlen" | b"minid" if command.get(at + 1).is_some_and(is_sign) => (3, 0),
             b"maxlen" | b"minid" => (2, 0),
@@ -294,11 +296,24 @@ fn without_settled_options(mut command: Command) -> Option<Command> {
             b"idmp" => (0, 3),
             _ => break,
         };
-        command.drain(at..command.len().min(at + removed));
+        let option: Vec<_> = command.drain(at..command.len().min(at + removed)).collect();
+        if word.starts_with(b"idmp") {
+            idempotence = option;
+        }
         at += kept;
     }
-    let is_retry = is_idempotent && command.get(at).is_some_and(|id| id == "*");
-    (!is_retry).then_some(command)
+    let message = match (&idempotence[..], command.get(at..).unwrap_or_default()) {
+        ([_, ..], [entry, ..]) if entry == "*" => return Vec::new(),
+        ([_, producer, id], [entry, ..]) => message_command(&command[1], producer, id, entry),
+        ([_, producer], [entry, fields @ ..]) => message_command(
+            &command[1],
+            producer,
+            &kelp_redis::automatic_id(fields),
+            entry,
+        ),
+        _ => return vec![command],
+    };
+    vec![command, message]
 }
 
 /// Splits a large command whose elements are independent. The row of each element repeats the key.

@@ -18,7 +18,8 @@ pub(super) fn element_excess(element: &Element) -> Option<String> {
         | Element::Consumer { name, .. } => excess([name]),
         Element::Field(name, value, _) => excess([name, value]),
         Element::Entry(_, fields) => excess(fields),
-        Element::Counters { .. } | Element::Pending(_) => None,
+        Element::Message(message) => excess([&message.producer, &message.id]),
+        Element::Counters { .. } | Element::Pending(_) | Element::Idempotence { .. } => None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kelp_redis::rdb::{Element, encode_payload};
-use kelp_redis::{Kind, PendingImage, StreamId};
+use kelp_redis::{ConsumerImage, Kind, PendingImage, StreamId};
 use kelp_wire::VALUE_BYTES_MAX;
 
 use super::Result;
@@ -10,6 +10,7 @@ use super::expiry::expire_field;
 use super::importer::Importer;
 use super::server::{BATCH_BYTES, Command, command};
 use super::sizes::{command_excess, element_excess, string_pieces};
+use crate::record::collection::{limits_command, message_command};
 
 /// Where a value is written.
 pub(super) struct Destination {
@@ -75,6 +76,11 @@ impl<'a> ValueWriter<'a> {
         if self.excess.is_some() {
             return Ok(());
         }
+        if let Some(command) = idempotence_command(&self.to.key, &element) {
+            // A cluster without IDMP refuses these commands, while its RESTORE would drop them.
+            self.write_rest(importer)?;
+            return importer.write(self.to.database, command);
+        }
         let bytes_max = if self.kind == Kind::Stream {
             VALUE_BYTES_MAX
         } else {
@@ -112,21 +118,23 @@ impl<'a> ValueWriter<'a> {
 
     pub(super) fn finish(mut self, importer: &mut Importer<'_>) -> Result<()> {
         let (database, key) = (self.to.database, &self.to.key);
-        if self.kind != Kind::Stream || self.is_split {
-            self.write_piece(importer)?;
-        } else {
-            // Only RESTORE can set the times of consumers.
-            let payload = encode_payload(self.kind, &self.piece);
-            importer.write(
-                database,
-                command!["RESTORE", key.clone(), "0", payload, "REPLACE"],
-            )?;
-        }
+        self.write_rest(importer)?;
         if let Some(time) = self.unwritten_expiry {
             let stored = importer.stored_expiry(time, false);
             importer.write(database, command!["PEXPIREAT", key.clone(), stored])?;
         }
         Ok(())
+    }
+
+    fn write_rest(&mut self, importer: &mut Importer<'_>) -> Result<()> {
+        if self.kind != Kind::Stream || self.is_split {
+            return self.write_piece(importer);
+        }
+        // Only RESTORE can set the times of consumers.
+        let payload = encode_payload(self.kind, &std::mem::take(&mut self.piece));
+        let restore = command!["RESTORE", self.to.key.clone(), "0", payload, "REPLACE"];
+        self.is_split = true;
+        importer.write(self.to.database, restore)
     }
 
     fn write_piece(&mut self, importer: &mut Importer<'_>) -> Result<()> {
@@ -194,9 +202,26 @@ impl<'a> ValueWriter<'a> {
                 let last_id = last_id.to_string();
                 command!["XGROUP", "CREATE", key, name, last_id, "ENTRIESREAD", read]
             }
-            Element::Consumer { name, .. } => {
+            Element::Consumer { name, seen_at, .. } => {
                 self.consumer = name.clone();
+                if ConsumerImage::stands_for_none(&name, seen_at) {
+                    return None;
+                }
                 command!["XGROUP", "CREATECONSUMER", key, group, name]
+            }
+            Element::Pending(entry) if entry.is_released(&self.consumer) => {
+                let (id, count) = (entry.id.to_string(), entry.delivery_count.to_string());
+                command![
+                    "XCLAIM",
+                    key,
+                    group,
+                    "",
+                    "0",
+                    id,
+                    "RETRYCOUNT",
+                    count,
+                    "RELEASED"
+                ]
             }
             Element::Pending(PendingImage {
                 id,
@@ -223,5 +248,21 @@ impl<'a> ValueWriter<'a> {
             ],
             _ => return None,
         })
+    }
+}
+
+fn idempotence_command(key: &[u8], element: &Element) -> Option<Command> {
+    let text = |value: &dyn ToString| value.to_string().into_bytes();
+    match element {
+        Element::Idempotence { seconds, size } => {
+            Some(limits_command(key, &text(seconds), &text(size)))
+        }
+        Element::Message(own) => Some(message_command(
+            key,
+            &own.producer,
+            &own.id,
+            &text(&own.entry),
+        )),
+        _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::idempotence::{Message, Producers, Request};
+use super::idempotence::{Producers, Request};
 use super::record::Stream;
 use super::trim::Trim;
 use super::unsigned;
@@ -37,13 +37,13 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     };
     let id = new_id.after(stream.last_id, context.unix_millis());
     if let Some(request) = options.idempotence {
-        let message = Message::new(context, request, fields)?;
-        let producers = Producers::open(context, &stream)?;
-        if let Some(earlier) = producers.entry_of(context, message)? {
+        let message = request.message(context, fields)?;
+        let mut producers = Producers::open(context, &stream)?;
+        if let Some(earlier) = producers.entry_of(context, &message)? {
             producers.count_duplicate(context)?;
             return Ok(earlier.reply());
         }
-        producers.remember(context, message, id.clone()?)?;
+        producers.remember(context, &message, id.clone()?)?;
     }
     let id = id?;
     stream.append(context, id, fields)?;

@@ -8,12 +8,12 @@ use bytes::{BufMut, Bytes};
 use super::delivery::Delivery;
 use super::group::{Consumer, Group};
 use super::id::{ALL, Ids};
-use super::idempotence::{DEFAULT_SETTINGS, Producers};
+use super::idempotence::{LiveProducer, Producers};
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::rdb::{
-    Dialect, NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, RdbTotals, put_id, put_length, put_node,
-    put_raw_id, put_string,
+    Dialect, NO_STATISTICS, NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, RdbTotals, put_id,
+    put_length, put_node, put_producer, put_raw_id, put_string,
 };
 use crate::{Context, Direction, Result, StreamId};
 
@@ -22,8 +22,11 @@ pub(crate) struct StreamExport {
     dialect: Dialect,
     /// Whether it is written as type 27, in which each group lists its released entries.
     lists_released: bool,
-    /// What XCFGSET has set. Type 27 has that too.
-    pub(crate) settings: Option<[u64; 2]>,
+    producers: Producers,
+    /// Those that are not written yet.
+    live: VecDeque<LiveProducer>,
+    /// Whether it has limits or messages of IDMP, which need type 26 or 27.
+    has_idempotence: bool,
     stage: Stage,
     /// The ids that the stage has not visited.
     ids: Ids,
@@ -45,6 +48,7 @@ enum Stage {
     Consumer,
     Owned,
     Released,
+    Producer,
 }
 
 impl StreamExport {
@@ -54,11 +58,13 @@ impl StreamExport {
         dialect: Dialect,
     ) -> Result<Self> {
         let stream = Stream::decode(collection.into())?;
-        let settings = Producers::open(context, &stream)?.settings();
+        let producers = Producers::open(context, &stream)?;
+        let live = producers.live(context)?;
         Ok(Self {
-            lists_released: dialect == Dialect::Redis8_8
-                && (settings.is_some() || has_released(context, &stream)?),
-            settings,
+            has_idempotence: producers.has_state(&live),
+            producers,
+            live: live.into(),
+            lists_released: dialect == Dialect::Redis8_8 && has_released(context, &stream)?,
             stream,
             dialect,
             stage: Stage::CountNodes(0),
@@ -70,7 +76,11 @@ impl StreamExport {
     }
 
     pub(crate) fn type_number(&self) -> u8 {
-        if self.lists_released { 27 } else { 21 }
+        match self.dialect {
+            _ if self.lists_released => 27,
+            Dialect::Redis8_8 | Dialect::Records if self.has_idempotence => 26,
+            _ => 21,
+        }
     }
 
     /// Returns whether more follows.
@@ -93,14 +103,7 @@ impl StreamExport {
             Stage::Nodes => self.write_node(context, out, totals)?,
             Stage::Group => {
                 let Some(group) = self.groups.front() else {
-                    if self.lists_released {
-                        let [seconds, size] = self.settings.unwrap_or(DEFAULT_SETTINGS);
-                        // No producers, and their two counters. Kelp has only hashes of their names.
-                        for number in [seconds, size, 0, 0, 0] {
-                            put_length(out, number);
-                        }
-                    }
-                    return Ok(false);
+                    return Ok(self.begin_producers(out, totals));
                 };
                 put_string(out, &group.row.name);
                 put_id(out, group.last_id);
@@ -141,11 +144,34 @@ impl StreamExport {
                 self.groups.pop_front_if(|_| page.is_empty());
                 page.is_empty().then_some(Stage::Group)
             }
+            Stage::Producer => {
+                let Some(producer) = self.live.pop_front() else {
+                    out.extend(NO_STATISTICS);
+                    return Ok(false);
+                };
+                let messages = self.producers.messages(context, &producer)?;
+                put_producer(out, &messages.iter().collect::<Vec<_>>());
+                None
+            }
         };
         if let Some(stage) = next {
             (self.stage, self.ids) = (stage, ALL);
         }
         Ok(true)
+    }
+
+    /// Returns whether the type has a place for them.
+    fn begin_producers(&mut self, out: &mut Vec<u8>, totals: &mut RdbTotals) -> bool {
+        if self.type_number() == 21 {
+            totals.lost_idempotence += u64::from(self.has_idempotence);
+            return false;
+        }
+        let (seconds, size) = self.producers.limits();
+        for number in [seconds, size, self.live.len() as u64] {
+            put_length(out, number);
+        }
+        self.stage = Stage::Producer;
+        true
     }
 
     fn write_node(

@@ -4,16 +4,20 @@
 //! messages stay until then, and do not count. A new producer removes a few whose messages have all
 //! expired. Like groups, all this changes without a new revision of the record.
 
+mod copy;
+
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::group::{UNCHANGED_SINCE, note_change};
 use super::record::Stream;
 use crate::arguments::{integer, is};
 use crate::layout::{join, prefix_span, put_varint, take_count, take_varint};
-use crate::{Context, Direction, Error, Reply, Result, StreamId};
+use crate::{Context, Direction, Error, MessageImage, Reply, Result, StreamId};
+
+pub(super) use copy::LiveProducer;
 
 const TABLE: u8 = 11;
 /// The parts of that table.
@@ -23,6 +27,9 @@ const MESSAGES: u8 = 2;
 /// The parts of the messages of a producer.
 const BY_SLOT: u8 = 0;
 const BY_HASH: u8 = 1;
+
+/// The settings of a stream that has had no XCFGSET: the duration in seconds, and the size.
+pub(crate) const DEFAULT_LIMITS: (u64, u64) = (SECONDS.default, SLOTS.default);
 
 /// The limits and defaults of Redis.
 const SECONDS: Setting = Setting {
@@ -38,8 +45,6 @@ const SLOTS: Setting = Setting {
     default: 100,
 };
 
-pub(super) const DEFAULT_SETTINGS: [u64; 2] = [SECONDS.default, SLOTS.default];
-
 /// A new producer checks so many others. Where producers come and go, about one in this number is
 /// then expired.
 const CHECKED_PRODUCERS: usize = 4;
@@ -48,6 +53,17 @@ type Hash = [u8; 16];
 
 pub(super) fn xcfgset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let stream = Stream::open(context, &arguments[1])?.ok_or(Error::no_such_key())?;
+    if let [option, producer, id, entry] = &arguments[2..]
+        && is(option, "IDMP-RECORD")
+    {
+        let image = MessageImage {
+            producer: producer.clone(),
+            id: id.clone(),
+            entry: StreamId::parse(entry)?,
+        };
+        Producers::open(context, &stream)?.restore(context, image)?;
+        return Ok(Reply::ok());
+    }
     let (mut seconds, mut slot_count) = (None, None);
     for option in arguments[2..].chunks(2) {
         match option {
@@ -60,16 +76,11 @@ pub(super) fn xcfgset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
         return Err(Error::of("ERR At least one parameter must be specified"));
     }
     let mut producers = Producers::open(context, &stream)?;
-    let old = (producers.seconds, producers.slot_count);
-    let new = (seconds.unwrap_or(old.0), slot_count.unwrap_or(old.1));
-    if new != old {
-        let rows = producers.key(&[&[PRODUCERS]])..producers.key(&[&[MESSAGES + 1]]);
-        context.delete_span(rows, 0)?;
-        (producers.seconds, producers.slot_count) = new;
-    }
-    if new != old || !producers.is_stored {
-        producers.save(context)?;
-    }
+    let limits = (
+        seconds.unwrap_or(producers.seconds),
+        slot_count.unwrap_or(producers.slot_count),
+    );
+    producers.set_limits(context, limits)?;
     Ok(Reply::ok())
 }
 
@@ -89,17 +100,10 @@ pub(super) fn xidmprecord(context: &mut Context<'_>, arguments: &[Bytes]) -> Res
     if stream.entries.get(context, entry)?.is_none() {
         return Err(Error::of("ERR No such message in stream"));
     }
-    let message = Message::new(
-        context,
-        Request {
-            producer,
-            id: Some(id),
-        },
-        &[],
-    )?;
-    let producers = Producers::open(context, &stream)?;
-    match producers.entry_of(context, message)? {
-        None => producers.remember(context, message, entry)?,
+    let message = Message::new(producer.clone(), id.clone());
+    let mut producers = Producers::open(context, &stream)?;
+    match producers.entry_of(context, &message)? {
+        None => producers.remember(context, &message, entry)?,
         Some(earlier) if earlier == entry => {}
         Some(_) => {
             return Err(Error::of(
@@ -117,37 +121,68 @@ pub(super) struct Request<'a> {
     pub(super) id: Option<&'a Bytes>,
 }
 
-/// What identifies a message. Its size does not depend on the names.
-#[derive(Clone, Copy)]
+impl Request<'_> {
+    /// Without an id, the pairs in `fields` identify the message.
+    pub(super) fn message(self, context: &Context<'_>, fields: &[Bytes]) -> Result<Message> {
+        /// The work of the hash of a pair. The command has paid for its bytes.
+        const PAIR_WORK: u64 = 16;
+        let id = if let Some(id) = self.id {
+            id.clone()
+        } else {
+            context.charge(PAIR_WORK * (fields.len() / 2) as u64)?;
+            automatic_id(fields)
+        };
+        Ok(Message::new(self.producer.clone(), id))
+    }
+}
+
+/// The id that IDMPAUTO gives an entry with these names and values, in any order of the pairs. It
+/// equals that of Redis, so a retry is also recognised after a move between the two.
+pub fn automatic_id(fields: &[Bytes]) -> Bytes {
+    let (mut sums, mut xors) = ([0_u64; 2], [0_u64; 2]);
+    for [name, value] in fields.as_chunks().0 {
+        let mut hasher = Xxh3::new();
+        for part in [name, &(name.len() as u64).to_le_bytes()[..], value] {
+            hasher.update(part);
+        }
+        let hash = hasher.digest128().to_le_bytes();
+        for (index, half) in hash.as_chunks().0.iter().enumerate() {
+            sums[index] = sums[index].wrapping_add(u64::from_le_bytes(*half));
+            xors[index] ^= u64::from_le_bytes(*half);
+        }
+    }
+    let halves = [
+        sums[0] ^ xors[1].rotate_left(1),
+        sums[1] ^ xors[0].rotate_left(1),
+    ];
+    halves.map(u64::to_le_bytes).concat().into()
+}
+
+/// A message with its names, which only copies read.
 pub(super) struct Message {
+    producer: Bytes,
+    id: Bytes,
+    hashes: Hashes,
+}
+
+/// What identifies a message in keys. Its size does not depend on the names.
+#[derive(Clone, Copy)]
+struct Hashes {
     producer: Hash,
     id: Hash,
 }
 
 impl Message {
-    /// Without an id, the pairs in `fields` identify it, in any order.
-    pub(super) fn new(
-        context: &Context<'_>,
-        request: Request<'_>,
-        fields: &[Bytes],
-    ) -> Result<Self> {
-        /// The work of the three hashes of a pair. The command has paid for their bytes.
-        const PAIR_WORK: u64 = 16;
-        let hash = |text: &Bytes| xxh3_128(text).to_be_bytes();
-        let id = if let Some(id) = request.id {
-            hash(id)
-        } else {
-            let (pairs, _) = fields.as_chunks::<2>();
-            context.charge(PAIR_WORK * pairs.len() as u64)?;
-            let hashes = pairs
-                .iter()
-                .map(|pair| xxh3_128(pair.each_ref().map(hash).as_flattened()));
-            hashes.fold(0, u128::wrapping_add).to_be_bytes()
+    fn new(producer: Bytes, id: Bytes) -> Self {
+        let hashes = Hashes {
+            producer: hash(&producer),
+            id: hash(&id),
         };
-        Ok(Self {
-            producer: hash(request.producer),
+        Self {
+            producer,
             id,
-        })
+            hashes,
+        }
     }
 }
 
@@ -184,18 +219,13 @@ impl Producers {
         Ok(producers)
     }
 
-    /// The duration and the size that XCFGSET has set, unless they are the defaults.
-    pub(super) fn settings(&self) -> Option<[u64; 2]> {
-        Some([self.seconds, self.slot_count]).filter(|own| *own != DEFAULT_SETTINGS)
-    }
-
     /// The entry that a message has added, if it is still remembered.
     pub(super) fn entry_of(
         &self,
         context: &Context<'_>,
-        message: Message,
+        message: &Message,
     ) -> Result<Option<StreamId>> {
-        let found = self.find(context, message)?;
+        let found = self.find(context, message.hashes)?;
         Ok(found
             .filter(|found| !self.has_expired(context, found.at))
             .map(|found| found.entry))
@@ -206,15 +236,41 @@ impl Producers {
         self.save(context)
     }
 
+    /// Other limits than the present ones delete all messages.
+    fn set_limits(&mut self, context: &mut Context<'_>, limits: (u64, u64)) -> Result<()> {
+        if limits != (self.seconds, self.slot_count) {
+            let rows = self.key(&[&[PRODUCERS]])..self.key(&[&[MESSAGES + 1]]);
+            context.delete_span(rows, 0)?;
+            (self.seconds, self.slot_count) = limits;
+        } else if self.is_stored {
+            return Ok(());
+        }
+        self.save(context)
+    }
+
     /// Adds a message that has no `entry_of`.
     pub(super) fn remember(
-        mut self,
+        &mut self,
         context: &mut Context<'_>,
-        message: Message,
+        message: &Message,
         entry: StreamId,
     ) -> Result<()> {
+        let now = context.environment.asked_at;
+        self.remember_since(context, message, entry, now)
+    }
+
+    fn remember_since(
+        &mut self,
+        context: &mut Context<'_>,
+        named: &Message,
+        entry: StreamId,
+        at: u64,
+    ) -> Result<()> {
+        let message = named.hashes;
         let producer_key = self.key(&[&[PRODUCERS], &message.producer]);
-        let Ring { count, newest_at } = if let Some(row) = context.get(&producer_key)? {
+        let Ring {
+            count, newest_at, ..
+        } = if let Some(row) = context.get(&producer_key)? {
             Ring::decode(row)?
         } else {
             self.remove_expired_after(context, &producer_key)?;
@@ -222,7 +278,10 @@ impl Producers {
         };
         if let Some(number) = count.checked_sub(self.slot_count) {
             let (id, _) = self.slot(context, &message.producer, number)?;
-            let oldest = Message { id, ..message };
+            let oldest = Hashes {
+                id: hash(&id),
+                ..message
+            };
             // If it has expired and was sent again, the row belongs to a later slot.
             if self
                 .find(context, oldest)?
@@ -232,14 +291,17 @@ impl Producers {
             }
         }
         // The times in a ring must not fall, because `live_count` bisects them.
-        let at = newest_at.max(context.environment.asked_at);
-        let slot = join(&[&message.id, &varints(&[at])]);
+        let at = newest_at.max(at);
+        let slot = join(&[&varints(&[at]), &named.id]);
         context.put(self.slot_key(&message.producer, count), slot)?;
         context.put(
             self.message_key(message),
             varints(&[count, at, entry.millis, entry.sequence]),
         )?;
-        context.put(producer_key, varints(&[count + 1, at]))?;
+        context.put(
+            producer_key,
+            join(&[&varints(&[count + 1, at]), &named.producer]),
+        )?;
         self.added_count += 1;
         self.save(context)
     }
@@ -251,13 +313,9 @@ impl Producers {
             return Ok(Vec::new());
         }
         let (mut producer_count, mut message_count) = (0, 0);
-        for row in context.scan(prefix_span(self.key(&[&[PRODUCERS]])), Direction::Forward) {
-            let (key, value) = row?;
-            let ring = Ring::decode(value)?;
-            if !self.has_expired(context, ring.newest_at) {
-                producer_count += 1;
-                message_count += self.live_count(context, last_hash(&key)?, ring.count)?;
-            }
+        for producer in self.live(context)? {
+            producer_count += 1;
+            message_count += self.live_count(context, &producer.hash, producer.ring.count)?;
         }
         let fields = [
             ("idmp-duration", self.seconds),
@@ -272,7 +330,8 @@ impl Producers {
             .into())
     }
 
-    fn save(self, context: &mut Context<'_>) -> Result<()> {
+    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.is_stored = true;
         let totals = [
             self.seconds,
             self.slot_count,
@@ -281,7 +340,7 @@ impl Producers {
         ];
         context.effects.has_changed_data = true;
         context.put(self.key(&[&[TOTALS]]), varints(&totals))?;
-        note_change(context, self.unchanged_key)
+        note_change(context, self.unchanged_key.clone())
     }
 
     /// Checks the producers that follow a new one. They are ordered by hash, so that is a random choice.
@@ -325,7 +384,7 @@ impl Producers {
         at.saturating_add(1_000 * self.seconds) <= context.environment.asked_at
     }
 
-    fn find(&self, context: &Context<'_>, message: Message) -> Result<Option<Remembered>> {
+    fn find(&self, context: &Context<'_>, message: Hashes) -> Result<Option<Remembered>> {
         let Some(mut row) = context.get(&self.message_key(message))? else {
             return Ok(None);
         };
@@ -337,12 +396,12 @@ impl Producers {
     }
 
     /// The id and the time of a message that is in the ring.
-    fn slot(&self, context: &Context<'_>, producer: &Hash, number: u64) -> Result<(Hash, u64)> {
-        let row = context
+    fn slot(&self, context: &Context<'_>, producer: &Hash, number: u64) -> Result<(Bytes, u64)> {
+        let mut row = context
             .get(&self.slot_key(producer, number))?
             .ok_or(CORRUPT)?;
-        let (id, mut rest) = row.split_first_chunk().ok_or(CORRUPT)?;
-        Ok((*id, take_varint(&mut rest)?))
+        let at = take_varint(&mut row)?;
+        Ok((row, at))
     }
 
     fn slot_key(&self, producer: &Hash, number: u64) -> Bytes {
@@ -354,7 +413,7 @@ impl Producers {
         ])
     }
 
-    fn message_key(&self, message: Message) -> Bytes {
+    fn message_key(&self, message: Hashes) -> Bytes {
         self.key(&[&[MESSAGES], &message.producer, &[BY_HASH], &message.id])
     }
 
@@ -371,6 +430,7 @@ struct Ring {
     /// The messages that it has added.
     count: u64,
     newest_at: u64,
+    name: Bytes,
 }
 
 impl Ring {
@@ -378,6 +438,7 @@ impl Ring {
         Ok(Self {
             count: take_count(&mut row)?,
             newest_at: take_varint(&mut row)?,
+            name: row,
         })
     }
 }
@@ -426,6 +487,10 @@ impl Setting {
             .filter(|number| self.allowed.contains(number))
             .ok_or(CORRUPT)
     }
+}
+
+fn hash(name: &[u8]) -> Hash {
+    xxh3_128(name).to_be_bytes()
 }
 
 fn last_hash(key: &[u8]) -> Result<&Hash> {

@@ -15,6 +15,30 @@ pub struct StreamImage {
     pub entries_added: u64,
     /// The consumer groups.
     pub groups: Vec<GroupImage>,
+    /// `None` if it has the default limits of IDMP, and remembers no message.
+    pub idempotence: Option<IdempotenceImage>,
+}
+
+/// What a stream keeps for XADD with IDMP.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdempotenceImage {
+    /// For how long it remembers a message.
+    pub seconds: u64,
+    /// How many messages it remembers of each producer.
+    pub size: u64,
+    /// Those of one producer are adjacent, and the oldest is first.
+    pub messages: Vec<MessageImage>,
+}
+
+/// A message whose retry adds no entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageImage {
+    /// The name of its producer.
+    pub producer: Bytes,
+    /// The id that the producer or IDMPAUTO gave it.
+    pub id: Bytes,
+    /// The entry that it added, which may have been removed since.
+    pub entry: StreamId,
 }
 
 /// A consumer group.
@@ -43,6 +67,13 @@ pub struct ConsumerImage {
     pub pending: Vec<PendingImage>,
 }
 
+impl ConsumerImage {
+    /// Whether a consumer is in an image only to list the entries that XNACK has released.
+    pub fn stands_for_none(name: &[u8], seen_at: u64) -> bool {
+        name.is_empty() && seen_at == 0
+    }
+}
+
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PendingImage {
@@ -52,6 +83,13 @@ pub struct PendingImage {
     pub delivered_at: u64,
     /// How often it was delivered.
     pub delivery_count: u64,
+}
+
+impl PendingImage {
+    /// Whether XNACK has released it. `owner` names the consumer that lists it.
+    pub fn is_released(&self, owner: &[u8]) -> bool {
+        owner.is_empty() && self.delivered_at == 0
+    }
 }
 
 /// The id of a stream entry.

@@ -6,11 +6,12 @@ use kelp_seams::ColdSort;
 use super::delivery::Delivery;
 use super::group::Group;
 use super::id::ALL;
+use super::idempotence::Producers;
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::{
-    ConsumerImage, Context, Direction, Error, GroupImage, PARTS_FEATURES, PendingImage, Result,
-    StreamImage,
+    ConsumerImage, Context, Direction, Error, GroupImage, MIGRATION_FEATURES, PARTS_FEATURES,
+    PendingImage, Result, StreamImage,
 };
 
 /// Rolls back what was written before the fault was found.
@@ -32,6 +33,11 @@ pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result
         max_deleted_id: stream.max_deleted_id,
         entries_added: stream.entries_added,
         groups: groups.collect::<Result<_>>()?,
+        idempotence: if context.has_features(MIGRATION_FEATURES) {
+            Producers::open(context, &stream)?.read_all(context)?
+        } else {
+            None
+        },
     })
 }
 
@@ -61,6 +67,11 @@ pub(crate) fn fill(
     let may_repeat = !is_first && context.has_features(PARTS_FEATURES);
     for group in image.groups {
         fill_group(context, &mut stream, group, may_repeat)?;
+    }
+    if let Some(image) = image.idempotence
+        && !Producers::open(context, &stream)?.fill(context, image)?
+    {
+        return Err(INVALID);
     }
     *collection = *stream.into_collection(context)?;
     Ok(())
@@ -134,21 +145,28 @@ fn fill_group(
         None => return Err(INVALID),
     };
     (group.last_id, group.entries_read) = (image.last_id, image.entries_read);
+    let keeps_released = context.has_features(MIGRATION_FEATURES);
     for image in image.consumers {
-        if !group.add_consumer(context, &image.name)? && !may_repeat {
-            return Err(INVALID);
+        if !(keeps_released && ConsumerImage::stands_for_none(&image.name, image.seen_at)) {
+            if !group.add_consumer(context, &image.name)? && !may_repeat {
+                return Err(INVALID);
+            }
+            let consumer = group.consumer(context, &image.name)?;
+            (consumer.seen_at, consumer.active_at) = (image.seen_at, image.active_at);
         }
-        let consumer = group.consumer(context, &image.name)?;
-        (consumer.seen_at, consumer.active_at) = (image.seen_at, image.active_at);
         for pending in image.pending {
             if group.delivery(context, pending.id)?.is_some() {
                 return Err(INVALID);
             }
-            let delivery = Delivery {
-                id: pending.id,
-                at: pending.delivered_at,
-                count: pending.delivery_count,
-                owner: image.name.clone(),
+            let delivery = if keeps_released && pending.is_released(&image.name) {
+                Delivery::released(pending.id, pending.delivery_count)
+            } else {
+                Delivery {
+                    id: pending.id,
+                    at: pending.delivered_at,
+                    count: pending.delivery_count,
+                    owner: image.name.clone(),
+                }
             };
             group.assign(context, None, &delivery)?;
         }

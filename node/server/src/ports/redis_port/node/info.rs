@@ -87,7 +87,10 @@ pub(crate) async fn info(
     let mut sections = texts_of(context, &SECTIONS, names);
     if wants("Keyspace") {
         let rights = rights_of(context, credential)?;
-        sections.push(section_text("Keyspace", &keyspace_lines(context, &rights, is_cluster)));
+        sections.push(section_text(
+            "Keyspace",
+            &keyspace_lines(context, &rights, is_cluster),
+        ));
     }
     Ok(Reply::text(sections.join("\r\n")))
 }

@@ -151,7 +151,7 @@ struct TotalsJson {
     keys: u64,
     lost_field_ttls: u64,
     lost_releases: u64,
-    lost_stream_settings: u64,
+    lost_idempotence: u64,
     lost_keys: u64,
     withheld_keys: u64,
     has_withheld_functions: bool,

@@ -82,6 +82,17 @@ fn a_retry_that_the_source_recognised_adds_no_entry() {
 }
 
 #[test]
+fn a_retry_after_the_import_adds_no_entry() {
+    let mut copy = Memory::of(&log(
+        "xadd s idmp p old 5-0 f a; xadd s idmp p 1 9000000000000-0 f a; \
+         xadd s idmpauto p 9000000000000-1 f b; xtrim s maxlen 0",
+    ));
+    assert_eq!(copy.query(0, "xadd s idmp p 1 * f a"), "9000000000000-0");
+    assert_eq!(copy.query(0, "xadd s idmpauto p * f b"), "9000000000000-1");
+    assert_eq!(copy.query(0, "xadd s idmp p old * f a"), "9000000000000-2");
+}
+
+#[test]
 fn the_commands_of_redis_8_8_are_replayed() {
     let mut copy = Memory::of(&log(
         "xadd s 1 f v; xadd s 2 f v; xadd s 3 f v; xadd s 4 f v; xgroup create s g 0; \

@@ -61,15 +61,40 @@ fn the_rows_do_not_grow_with_messages_or_past_producers() {
 }
 
 #[test]
-fn messages_follow_their_key_but_are_in_no_dump() {
+fn messages_follow_their_key_and_its_dump() {
     let mut server = Server::new();
     let first = server.run("xadd s idmpauto p * f 1 g 2");
     server.check_lines("copy s t => :1\nrename t u => +OK");
     server.check("xadd u idmpauto p * g 2 f 1", &first);
+    server.pass_millis(60_000);
+    let second = server.run("xadd u idmp q 1 maxlen 0 * f 2");
     let payload = server.bulk("dump u");
-    assert_eq!(server.call_with("restore v 0", payload).reply, Reply::ok());
-    assert_ne!(server.run("xadd v idmpauto p * f 1 g 2"), first);
+    assert_eq!(
+        server.call_with("restore v 0", payload.clone()).reply,
+        Reply::ok()
+    );
+    assert_eq!(server.bulk("dump v"), payload);
+    server.check("xadd v idmpauto p * f 1 g 2", &first);
+    // The messages of a copy keep their age.
+    server.pass_millis(40_000);
+    assert_eq!(server.call_with("restore w 0", payload).reply, Reply::ok());
+    for key in ["v", "w"] {
+        server.check(&format!("xadd {key} idmp q 1 * f 2"), &second);
+        assert_ne!(
+            server.run(&format!("xadd {key} idmpauto p * f 1 g 2")),
+            first
+        );
+    }
     server.assert_no_orphans();
+}
+
+#[test]
+fn a_dump_has_the_limits() {
+    let mut server = server_with(1);
+    server.check("xcfgset s idmp-duration 10 idmp-maxsize 3", "+OK");
+    let payload = server.bulk("dump s");
+    assert_eq!(server.call_with("restore t 0", payload).reply, Reply::ok());
+    assert_eq!(figures(&mut server, "t"), [10, 3, 0, 0, 0, 0]);
 }
 
 #[test]

@@ -124,11 +124,21 @@ pub(super) async fn wait_for_estimate(context: &RedisContext) {
 
 /// The databases in which the user may read all keys. Cluster clients add the counts of all nodes,
 /// so each reports its share of the shard's.
-pub(super) fn keyspace_lines(context: &RedisContext, rights: &Rights, is_cluster: bool) -> Vec<String> {
+pub(super) fn keyspace_lines(
+    context: &RedisContext,
+    rights: &Rights,
+    is_cluster: bool,
+) -> Vec<String> {
     let served = served_slots(context);
-    let own = if is_cluster { own_slots(context) } else { served.clone() };
+    let own = if is_cluster {
+        own_slots(context)
+    } else {
+        served.clone()
+    };
     let share = |count: u64| {
-        let below = |slot: usize| count * slot.saturating_sub(served.start) as u64 / served.len().max(1) as u64;
+        let below = |slot: usize| {
+            count * slot.saturating_sub(served.start) as u64 / served.len().max(1) as u64
+        };
         below(own.end) - below(own.start)
     };
     let is_readable = |counts: &&DatabaseCounts| {

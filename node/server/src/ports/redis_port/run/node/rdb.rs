@@ -148,8 +148,7 @@ fn exact_dialect(common: RdbTotals) -> Result<Dialect> {
     if common.lost_keys > 0 {
         Err(Failure::of(HIGH_DATABASES))
     } else if common.has_version_specific_stream
-        || common.lost_releases > 0
-        || common.lost_stream_settings > 0
+        || common.lost_releases + common.lost_idempotence > 0
     {
         Ok(Dialect::Redis8_8)
     } else if common.lost_field_ttls > 0 {
