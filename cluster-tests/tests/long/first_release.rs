@@ -70,7 +70,7 @@ impl Recorded {
     }
 }
 
-/// A word in which numbers and identities are alike.
+/// A word in which numbers and identities are alike. The unit of a size belongs to its number.
 fn without_numbers(word: &str) -> String {
     let is_identity =
         word.len() >= 32 && word.chars().filter(char::is_ascii_hexdigit).count() >= 32;
@@ -78,7 +78,7 @@ fn without_numbers(word: &str) -> String {
         return "#".to_owned();
     }
     let mut out = String::new();
-    for part in word.chars() {
+    for part in word.replace("KiB", "B").chars() {
         match part {
             '0'..='9' | '.' if out.ends_with('#') => {}
             '0'..='9' => out.push('#'),
