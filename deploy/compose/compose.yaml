@@ -119,6 +119,8 @@ services:
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/kelp-cluster.json
+      # An update that fails, as without the internet, would take the plugin of the data source with it.
+      GF_PLUGINS_PREINSTALL_AUTO_UPDATE: "false"
     ports: ["127.0.0.1:3000:3000"]
     depends_on: ["prometheus"]
     volumes:

@@ -34,6 +34,15 @@ env:
   {{- range $option, $value := $options }}
   - { name: KELP_{{ upper $option }}, value: {{ include "kelp.text" $value }} }
   {{- end }}
+  {{- /* The webhook of EKS sets the cluster's region unless `env` names one, and `env` wins over `envFrom`. */}}
+  {{- $named := dict }}
+  {{- range .Values.extraEnv }}{{ $_ := set $named .name true }}{{ end }}
+  {{- with $secret := .Values.backups.secretName }}
+  {{- range list "AWS_REGION" "AWS_DEFAULT_REGION" }}{{ if not (hasKey $named .) }}
+  - name: {{ . }}
+    valueFrom: { secretKeyRef: { name: {{ $secret | quote }}, key: {{ . }}, optional: true } }
+  {{- end }}{{ end }}
+  {{- end }}
   {{- range .Values.extraEnv }}
   - {{ toJson . }}
   {{- end }}

@@ -107,9 +107,12 @@ impl Monitoring {
     fn grafana_settings(&self) -> String {
         // Without the triple quotes, a `#` or `;` would start a comment.
         let path = |name: &str| format!(r#""""{}""""#, self.folder.join(name).display());
+        // Grafana stops a bundled plugin to update it. A plain user cannot replace that of a package,
+        // and would be left without the data source.
         format!(
             "[paths]\ndata = {}\nlogs = {}\nplugins = {}\nprovisioning = {}\n\n\
              [server]\nhttp_addr = 127.0.0.1\nhttp_port = {}\n\n\
+             [plugins]\npreinstall_auto_update = false\n\n\
              [auth.anonymous]\nenabled = true\norg_role = Viewer\n\n\
              [dashboards]\ndefault_home_dashboard_path = {}\n",
             path("grafana"),
@@ -161,6 +164,7 @@ mod tests {
         let read = |path: &Path| String::from_utf8(files::read(path, 1 << 20).unwrap()).unwrap();
         let settings = read(&layout.monitoring().join("grafana.ini"));
         assert!(settings.contains("\nhttp_port = 4807\n"), "{settings}");
+        assert!(settings.contains("[plugins]\npreinstall_auto_update = false\n"));
         let path_of = |key: &str| {
             let (_, rest) = settings.split_once(&format!("\n{key} = ")).unwrap();
             PathBuf::from(rest.split(r#"""""#).nth(1).unwrap())

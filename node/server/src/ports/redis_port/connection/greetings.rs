@@ -12,7 +12,6 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::listener::ServerKind;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::info::REDIS_VERSION;
-use crate::ports::redis_port::node::sentinel::NO_MASTER;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::ReplyMode;
 use crate::ports::redis_port::tracking::check_broadcast;
@@ -32,10 +31,6 @@ impl Connection {
     /// The login was a part of the check of its rights.
     pub(crate) fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply> {
         let hello = Hello::parse(arguments)?;
-        // Lettuce stays with the first Sentinel whose handshake succeeds.
-        if self.is_sentinel() && self.context.registry().sentinel.is_down() {
-            return Err(NO_MASTER);
-        }
         if let Some(name) = hello.name {
             self.client.details().name = name;
         }

@@ -12,9 +12,9 @@ mod choice;
 pub(crate) mod commands;
 mod events;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::base::lock::lock;
+use crate::ports::redis_port::node::clients::Client;
 use crate::ports::redis_port::peers::call_since;
 use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
 use crate::ports::redis_port::{Endpoint, RedisContext, shard_health};
@@ -58,6 +59,8 @@ pub(crate) struct Sentinel {
     view: Mutex<View>,
     /// The names that clients have asked for, newest last.
     asked_names: Mutex<Vec<String>>,
+    /// The clients that have asked and got no address, by id. Jedis then subscribes, and only waits.
+    unanswered: Mutex<BTreeMap<u64, Weak<Client>>>,
     /// Asks for a round of reports now. The first notification starts them.
     wanted: Notify,
     /// Changes when a report has arrived, or this node has checked itself.
@@ -71,6 +74,7 @@ impl Sentinel {
             subscriptions: Mutex::default(),
             view: Mutex::new(View::new(node)),
             asked_names: Mutex::default(),
+            unanswered: Mutex::default(),
             wanted: Notify::new(),
             updates: watch::Sender::new(()),
         }
@@ -88,6 +92,30 @@ impl Sentinel {
     /// This node's part of SENTINEL SENTINELS, for a peer: its Sentinel port, or null.
     pub(crate) fn own_endpoint(&self) -> Reply {
         Endpoint::to_reply(self.port.get().map(|(_, endpoint)| endpoint))
+    }
+
+    /// Notes whether a client's question has got an address.
+    fn note_answer(&self, client: &Arc<Client>, has_address: bool) {
+        let mut unanswered = lock(&self.unanswered);
+        if has_address {
+            unanswered.remove(&client.id);
+        } else {
+            unanswered.insert(client.id, Arc::downgrade(client));
+        }
+    }
+
+    /// Whether a client without an address waits for the event that `can_tell` allows now. Such
+    /// clients are forgotten, as are those that have left.
+    fn take_listeners(&self, can_tell: bool) -> bool {
+        let mut is_awaited = false;
+        lock(&self.unanswered).retain(|_, client| {
+            client.upgrade().is_some_and(|client| {
+                let is_told = can_tell && client.details().is_subscriber();
+                is_awaited |= is_told;
+                !is_told
+            })
+        });
+        is_awaited
     }
 
     /// Whether this node has no leader or stops, so that clients should ask another.
@@ -251,12 +279,16 @@ impl Monitor<'_> {
                 "closing Redis clients, so that they ask for another node"
             );
         }
-        if let Some(new) = named
-            && let Some(old) = self.named.replace(new.clone())
-            && old.1 != new.1
-        {
-            tracing::info!(node = %new.0, "sentinel names another node");
-            self.publish_switch(&old.1, &new.1);
+        let is_awaited = sentinel.take_listeners(named.is_some());
+        if let Some((node, new)) = named {
+            let old = self.named.replace((node, new.clone()));
+            let old = old.as_ref().map_or(&new, |(_, old)| old);
+            if *old != new {
+                tracing::info!(%node, "sentinel names another node");
+            }
+            if is_awaited || *old != new {
+                self.publish_switch(old, &new);
+            }
         }
         before != after
     }

@@ -58,9 +58,11 @@ fn command(
     if found.is_none() && take_preamble(parts, name, sent).is_some() {
         return Some(Flow::Continue);
     }
-    let allowed = if parts.connection.is_sentinel() && sentinel_mode::lacks(name) {
+    let allowed = if parts.connection.is_sentinel()
+        && let Some(failure) = sentinel_mode::refusal(&parts.context, name)
+    {
         found = None;
-        Err(sentinel_mode::unknown_command(name))
+        Err(failure)
     } else if parts.replies.pipeline.has_failed() && !parts.passes_failure(found) {
         // This precedes the check of rights, which may wait or log in.
         Err(parts.behind_failure())

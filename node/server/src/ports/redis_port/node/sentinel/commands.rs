@@ -51,6 +51,10 @@ impl NodeCall {
             .map_err(|text| Failure::new(format!("ERR {text}")))?;
         name.inspect(|name| remember_name(context, name));
         let named = named_node(context).await;
+        if command == SentinelCommand::MasterAddress {
+            let sentinel = &context.registry().sentinel;
+            sentinel.note_answer(&self.client, named.is_some());
+        }
         let others = other_sentinels(context, self.is_sentinel);
         let number = lock(&context.registry().sentinel.view).choice_number();
         let master = |name: &str| describe_master(context, name, named.as_ref(), &others, number);

@@ -26,15 +26,23 @@ impl Switch<'_> {
     /// The events for one master name, which is one word, in the order of Redis Sentinel.
     ///
     /// The old node is reported as down even if it lives: node-redis ignores `+switch-master`.
-    pub(super) fn events(&self, name: &str, sent: Monotonic) -> [Message; 3] {
+    /// If it is also the new one, only that event tells its address.
+    pub(super) fn events(
+        &self,
+        name: &str,
+        sent: Monotonic,
+    ) -> impl Iterator<Item = Message> + use<> {
         let Self { old, new, quorum } = self;
+        let skipped_count = if old == new { 2 } else { 0 };
         let old = format!("{name} {} {}", old.host, old.port);
         [
             ("+sdown", format!("master {old}")),
             ("+odown", format!("master {old} #quorum {quorum}/{quorum}")),
             ("+switch-master", format!("{old} {} {}", new.host, new.port)),
         ]
-        .map(|(channel, payload)| Message {
+        .into_iter()
+        .skip(skipped_count)
+        .map(move |(channel, payload)| Message {
             channel: channel.into(),
             payload: payload.into(),
             is_sharded: false,
