@@ -53,7 +53,7 @@ pub struct Plan {
 struct OnCaller(ThreadExecutor);
 
 impl Repository {
-    /// The repository at `target`, which is not touched yet. `environment` has the `AWS_*` variables.
+    /// The repository at `target`, which is not touched yet. `environment` has the variables of a bucket.
     pub fn new(
         target: Target,
         environment: &dyn Fn(&str) -> Option<String>,

@@ -67,7 +67,7 @@ pub struct AsyncRepository {
 }
 
 impl AsyncRepository {
-    /// The repository at `target`, which is not touched yet. `environment` has the `AWS_*` variables.
+    /// The repository at `target`, which is not touched yet. `environment` has the variables of a bucket.
     /// A thread of the executor waits for each request, and may hang.
     pub fn open(
         target: Target,

@@ -47,8 +47,16 @@ pub enum Change {
         /// Its contents.
         bytes: Bytes,
     },
-    /// Makes the parts with these tags the object.
-    FinishUpload(String, Vec<String>),
+    /// Makes the parts the object. An object with this name and length may be taken for it, so the
+    /// name must identify the contents.
+    FinishUpload {
+        /// The id of the upload.
+        upload: String,
+        /// Those of the parts, in order.
+        tags: Vec<String>,
+        /// The length of the object.
+        bytes: u64,
+    },
     /// Drops the parts of an upload.
     AbortUpload(String),
 }

@@ -309,9 +309,12 @@ impl Writer {
                     .await?,
             );
         }
-        repository
-            .change(object, Change::FinishUpload(id, tags))
-            .await?;
+        let finish = Change::FinishUpload {
+            upload: id,
+            tags,
+            bytes: file.bytes,
+        };
+        repository.change(object, finish).await?;
         unfinished.id = None;
         Ok(())
     }

@@ -127,7 +127,7 @@ impl BlockingStore for Directory {
                 bytes,
                 ..
             } => self.write_part(&upload, offset, &bytes),
-            Change::FinishUpload(upload, _) => self.finish(name, &upload, true),
+            Change::FinishUpload { upload, .. } => self.finish(name, &upload, true),
             Change::AbortUpload(upload) => self.remove(&upload),
         }?;
         Ok(String::new())

@@ -8,6 +8,7 @@ mod config;
 mod credentials;
 mod endpoint;
 mod http;
+mod proxy;
 mod replies;
 mod xml;
 
@@ -69,7 +70,8 @@ impl S3 {
         }
     }
 
-    fn finish_upload(&self, key: &str, upload: &str, etags: &[String]) -> Result<()> {
+    fn finish_upload(&self, name: &str, upload: &str, etags: &[String], bytes: u64) -> Result<()> {
+        let key = &self.key(name);
         let etags = || etags.iter().map(String::as_str);
         let body = self
             .bucket
@@ -77,7 +79,7 @@ impl S3 {
             .body();
         let request = self.request("write", key);
         let body = request.parsed(body.or(Err("the ETag of a part is not valid in XML")))?;
-        let request = request.with_body(body.as_bytes());
+        let request = request.with_body(body.as_bytes()).completion();
         let reply = self.http.call(&request, |signer| {
             let login = Some(signer.credentials);
             signer.sign(
@@ -85,7 +87,22 @@ impl S3 {
                     .complete_multipart_upload(login, key, upload, etags()),
             )
         })?;
-        request.parsed(replies::completion(&reply.text()))
+        // An attempt whose reply was lost may have completed the upload, which some servers then
+        // forget. And a reply may end within the white space that is sent during the work.
+        if !reply.lacks_upload() && !reply.text().trim().is_empty() {
+            return request.parsed(replies::completion(&reply.text()));
+        }
+        if self.has_length(name, bytes)? {
+            return Ok(());
+        }
+        let cause = "the server has not completed the upload; try again";
+        Err(RepositoryError::Unavailable(request.failed(cause)))
+    }
+
+    /// Whether the object exists and has this length, which is not 0.
+    fn has_length(&self, name: &str, bytes: u64) -> Result<bool> {
+        let end = self.read(name, bytes.saturating_sub(1), 2)?;
+        Ok(end.is_some_and(|end| end.len() == 1))
     }
 }
 
@@ -188,7 +205,11 @@ impl BlockingStore for S3 {
                 let sent = self.send(request.with_body(&bytes), &key, Some((number, &upload)));
                 return Ok(sent?.etag);
             }
-            Change::FinishUpload(upload, etags) => self.finish_upload(&key, &upload, &etags)?,
+            Change::FinishUpload {
+                upload,
+                tags,
+                bytes,
+            } => self.finish_upload(name, &upload, &tags, bytes)?,
             Change::AbortUpload(upload) => {
                 self.http.call(&request.removal(), |signer| {
                     let login = Some(signer.credentials);

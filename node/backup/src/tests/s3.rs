@@ -3,6 +3,7 @@
 mod credentials;
 mod documents;
 mod mock;
+mod proxies;
 mod repetitions;
 
 use super::repository;
@@ -38,6 +39,15 @@ fn document(root: &str, body: &str) -> (u16, String) {
 fn error(status: u16, code: &str, message: &str) -> (u16, String) {
     let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
     (status, body)
+}
+
+/// Completes an object of 8 bytes.
+fn finish(upload: &str, tags: &[&str]) -> Change {
+    Change::FinishUpload {
+        upload: upload.to_owned(),
+        tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
+        bytes: 8,
+    }
 }
 
 #[test]
@@ -100,11 +110,86 @@ fn a_part_is_repeated_and_a_completion_can_fail_with_status_200() {
             bytes: "abc".into(),
         };
         let tag = now(store.change("t", part))?;
-        now(store.change("t", Change::FinishUpload(upload, vec![tag])))
+        now(store.change("t", finish(&upload, &[&tag])))
     });
     assert!(put.unwrap_err().to_string().contains("a part is gone"));
     assert_eq!([requests[1].1, requests[2].1], [3, 3]);
     assert!(requests[2].0.contains("partNumber=2") && requests[2].0.contains("uploadId=u"));
+}
+
+#[test]
+fn the_object_decides_a_completion_without_a_reply() {
+    for doubtful in [
+        vec![(504, String::new()), error(404, "NoSuchUpload", "")],
+        vec![
+            (mock::BROKEN, String::new()),
+            error(200, "NoSuchUpload", ""),
+        ],
+        vec![(200, " \n ".to_owned())],
+    ] {
+        for (end, is_complete) in [
+            ((206, "a".to_owned()), true),
+            ((206, "ab".to_owned()), false),
+            (error(416, "InvalidRange", ""), false),
+            (error(404, "NoSuchKey", ""), false),
+        ] {
+            let replies = [&doubtful[..], &[end]].concat();
+            let (put, requests) =
+                with_replies(
+                    &replies,
+                    |store| now(store.change("t", finish("u", &["e"]))),
+                );
+            let (head, _) = requests.last().unwrap();
+            assert!(head.starts_with("GET /bucket/p/t?") && head.contains("range: bytes=7-8"));
+            match put {
+                Ok(_) if is_complete => {}
+                Err(RepositoryError::Unavailable(_)) if !is_complete => {}
+                other => panic!("{other:?} after {replies:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn the_region_of_a_bucket_is_named_as_a_setting() {
+    let message = "Error parsing the X-Amz-Credential parameter; the region 'us-east-1' is wrong";
+    let (other, unknown) = (" set AWS_REGION=eu-west-1 ", "; check AWS_REGION and");
+    for (status, code, header, element, advice) in [
+        (
+            400,
+            "AuthorizationQueryParametersError",
+            "eu-west-1",
+            "eu-west-1",
+            other,
+        ),
+        (
+            400,
+            "AuthorizationQueryParametersError",
+            "",
+            "eu-west-1",
+            other,
+        ),
+        (
+            400,
+            "IllegalLocationConstraintException",
+            "eu-west-1",
+            "",
+            other,
+        ),
+        (301, "PermanentRedirect", "eu-west-1", "", other),
+        (301, "PermanentRedirect", "us-east-1", "", unknown),
+        (301, "PermanentRedirect", "a; b", "", unknown),
+    ] {
+        let mock = Mock::start();
+        let store = mock.open(&SECRETS).unwrap();
+        mock.name_region(header);
+        let body = format!(
+            "<Error><Code>{code}</Code><Message>{message}</Message><Region>{element}</Region></Error>"
+        );
+        let (read, _) = mock.answer(&[(status, body)], || now(store.read("t", 0, 1)));
+        let text = read.unwrap_err().to_string();
+        assert!(text.contains(message) && text.contains(advice), "{text}");
+    }
 }
 
 #[test]
@@ -145,6 +230,14 @@ fn refusals_name_their_cause_and_no_credential() {
             error(403, "SignatureDoesNotMatch", quoted),
             "check the AWS_ variables",
         ),
+        (
+            error(
+                403,
+                "AccessDenied",
+                &format!("X-Amz-Credential is in {quoted}"),
+            ),
+            "X-Amz-Credential is in",
+        ),
         (error(301, "PermanentRedirect", ""), "check AWS_REGION"),
         (
             error(507, "XMinioStorageFull", "no space"),
@@ -170,8 +263,18 @@ fn refusals_name_their_cause_and_no_credential() {
     );
 }
 
+/// Without a source there is no store, so nothing can ask a metadata service. Opening sends nothing.
 #[test]
 fn nothing_is_asked_for_credentials_that_are_not_configured() {
-    let refused = repository("s3://bucket", &SECRETS[..1]).err().unwrap();
-    assert!(refused.to_string().contains("needs AWS_ACCESS_KEY_ID and"));
+    for variables in [
+        &[][..],
+        &SECRETS[..1],
+        &[("AWS_ACCESS_KEY_ID", ""), ("AWS_SECRET_ACCESS_KEY", " ")],
+        &[("AWS_ROLE_ARN", "arn:aws:iam::1:role/a")],
+        &[("AWS_CONTAINER_AUTHORIZATION_TOKEN", "a")],
+        &[("AWS_EC2_METADATA_DISABLED", "false")],
+    ] {
+        let refused = repository("s3://bucket", variables).err().unwrap();
+        assert!(refused.to_string().contains("needs AWS_ACCESS_KEY_ID and"));
+    }
 }

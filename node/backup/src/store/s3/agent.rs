@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ureq::Agent;
 use ureq::config::ConfigBuilder;
+use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::typestate::AgentScope;
+use ureq::{Agent, Proxy, ProxyProtocol};
 
 use super::config::Variables;
 use crate::error::{RepositoryError, Result};
@@ -21,9 +22,36 @@ const REQUEST_TIME_MAX: Duration = Duration::from_mins(5);
 
 type Builder = ConfigBuilder<AgentScope>;
 
-/// The client for a server with this host, which the caller may restrict further.
-pub(super) fn builder(host: &str, is_https: bool, variables: Variables<'_>) -> Result<Builder> {
+/// Where the requests of one client go.
+#[derive(Clone, Copy)]
+pub(super) struct Server<'a> {
+    /// An IPv6 address has its brackets.
+    pub(super) host: &'a str,
+    pub(super) port: u16,
+    pub(super) is_https: bool,
+}
+
+impl<'a> Server<'a> {
+    pub(super) fn of(uri: &'a Uri) -> Self {
+        let is_https = uri.scheme_str() == Some("https");
+        Self {
+            host: uri.host().unwrap_or_default(),
+            port: uri.port_u16().unwrap_or(if is_https { 443 } else { 80 }),
+            is_https,
+        }
+    }
+}
+
+/// The client for a server, which the caller may restrict further.
+pub(super) fn builder(
+    server: Server<'_>,
+    proxy: Option<Proxy>,
+    variables: Variables<'_>,
+) -> Result<Builder> {
+    let needs_tls =
+        server.is_https || proxy.as_ref().map(Proxy::protocol) == Some(ProxyProtocol::Https);
     let mut config = Agent::config_builder()
+        .proxy(proxy)
         .http_status_as_error(false)
         // A signed request, or a token, must reach no other host.
         .max_redirects(0)
@@ -33,11 +61,7 @@ pub(super) fn builder(host: &str, is_https: bool, variables: Variables<'_>) -> R
         .timeout_per_read(Some(SILENCE_MAX))
         .timeout_per_write(Some(SILENCE_MAX))
         .timeout_global(Some(REQUEST_TIME_MAX));
-    // With virtual hosts, the bucket comes before `localhost`.
-    if is_loopback(host) || host.ends_with(".localhost") {
-        config = config.proxy(None);
-    }
-    if is_https {
+    if needs_tls {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(provider)
@@ -45,6 +69,18 @@ pub(super) fn builder(host: &str, is_https: bool, variables: Variables<'_>) -> R
         config = config.tls_config(tls.build());
     }
     Ok(config)
+}
+
+/// A server as messages name it. A failure or a reply may be that of the proxy, so that is named too.
+pub(super) fn route_to(server: &str, agent: &Agent) -> String {
+    match agent.config().proxy() {
+        Some(proxy) => format!(
+            "{server} (through the proxy {}:{})",
+            proxy.host(),
+            proxy.port()
+        ),
+        None => server.to_owned(),
+    }
 }
 
 /// The address that the host of a URL is, unless it is a name.

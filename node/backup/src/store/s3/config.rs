@@ -1,12 +1,13 @@
-//! Puts the store of a bucket together from the `AWS_*` variables.
+//! Puts the store of a bucket together from the `AWS_*` and `*_PROXY` variables.
 
 use std::sync::Arc;
 
 use kelp_storage::Seams;
 
+use super::agent::{self, Server};
 use super::credentials::{CredentialCache, Source};
 use super::http::Http;
-use super::{S3, agent, endpoint};
+use super::{S3, endpoint, proxy};
 use crate::error::Result;
 
 /// The value of a variable without white space around it, unless that is empty.
@@ -25,12 +26,18 @@ pub(crate) fn connect(
     let bucket = endpoint::bucket(bucket, &variables)?;
     let source = Source::choose(&bucket, &variables)?;
     let url = bucket.base_url();
-    let host = url.host_str().unwrap_or_default();
-    let agent = agent::builder(host, url.scheme() == "https", &variables)?;
+    let server = Server {
+        host: url.host_str().unwrap_or_default(),
+        port: url.port_or_known_default().unwrap_or_default(),
+        is_https: url.scheme() == "https",
+    };
+    let agent = agent::builder(server, proxy::choose(server, &variables), &variables)?;
+    let agent = agent.build().new_agent();
     let http = Http {
-        agent: agent.build().new_agent(),
+        host: agent::route_to(url.authority(), &agent),
+        agent,
         clock: Arc::clone(&seams.clock),
-        host: url.authority().to_owned(),
+        region: bucket.region().to_owned(),
         credentials: CredentialCache::new(source, seams),
     };
     Ok(S3 {

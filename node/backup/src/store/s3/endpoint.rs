@@ -22,10 +22,7 @@ pub(super) fn bucket(name: &str, variables: Variables<'_>) -> Result<Bucket> {
     let invalid = |text: &str| RepositoryError::Configuration(text.to_owned());
     let region = variables("AWS_REGION").or_else(|| variables("AWS_DEFAULT_REGION"));
     let region = region.unwrap_or_else(|| REGION.to_owned());
-    if !region
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-    {
+    if !is_region(&region) {
         return Err(invalid(&format!("AWS_REGION: '{region}' is not a region")));
     }
     let given = variables("AWS_ENDPOINT_URL_S3").or_else(|| variables("AWS_ENDPOINT_URL"));
@@ -61,6 +58,12 @@ pub(super) fn bucket(name: &str, variables: Variables<'_>) -> Result<Bucket> {
             "the bucket and the endpoint do not form a host name; set AWS_S3_ADDRESSING_STYLE=path",
         )
     })
+}
+
+/// Whether `text` has the form of a region, and so is safe in a host name and in a shell.
+pub(super) fn is_region(text: &str) -> bool {
+    let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    !text.is_empty() && text.bytes().all(is_of_name)
 }
 
 /// The URL of one of Amazon's services.

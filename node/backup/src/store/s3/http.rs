@@ -14,6 +14,7 @@ use ureq::{Agent, http};
 
 use super::agent::cause_of;
 use super::credentials::CredentialCache;
+use super::endpoint::is_region;
 use crate::error::{RepositoryError, Result};
 
 /// The pauses before the repetitions of a request.
@@ -41,6 +42,8 @@ pub(super) struct Http {
     pub(super) clock: Arc<dyn Clock>,
     /// The server, for messages.
     pub(super) host: String,
+    /// The region that requests are signed for.
+    pub(super) region: String,
     pub(super) credentials: CredentialCache,
 }
 
@@ -55,13 +58,15 @@ pub(super) struct Request<'a> {
     /// Set if the reply is an object's bytes, and the object may be absent.
     object_bytes_max: Option<usize>,
     is_removal: bool,
+    /// Whether the caller handles an upload that the server does not know.
+    is_completion: bool,
 }
 
 pub(super) struct Reply {
     pub(super) status: u16,
     pub(super) etag: String,
     pub(super) body: Bytes,
-    /// The bucket's region, which comes with a redirection.
+    /// The bucket's region, if a header names it.
     region: String,
 }
 
@@ -218,17 +223,20 @@ impl Http {
         if (is_success && code.is_empty()) || (is_object && status == 404 && code == "NoSuchKey") {
             return None;
         }
+        if request.is_completion && reply.lacks_upload() {
+            return None;
+        }
         let lacks_conditions = status == 501 || (status == 400 && code == "NotImplemented");
         if request.is_conditional && (matches!(status, 409 | 412) || lacks_conditions) {
             return None;
         }
+        let is_misdirected = (300..400).contains(&status)
+            || code.starts_with("Authorization")
+            || matches!(code, "IllegalLocationConstraintException" | "InvalidRegion");
         let advice = match code {
-            _ if (300..400).contains(&status) || code.starts_with("Authorization") => {
-                let region = shown(
-                    &[&reply.region, element(error, "Region")].concat(),
-                    credentials,
-                );
-                format!("; check AWS_REGION and AWS_ENDPOINT_URL {region}")
+            _ if is_misdirected => {
+                let mut named = [&reply.region, element(error, "Region")].into_iter();
+                self.region_advice(named.find(|own| is_region(own)), credentials)
             }
             "NoSuchBucket" => "; create the bucket, or correct its name".to_owned(),
             "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "AccessDenied" => {
@@ -244,7 +252,7 @@ impl Http {
             &format!("{status} {code} {}", element(error, "Message")),
             credentials,
         );
-        let cause = format!("{} answers {said}{}", self.host, advice.trim_end());
+        let cause = format!("{} answers {said}{advice}", self.host);
         let may_pass = matches!(status, 408 | 429 | 500 | 502..=504)
             || matches!(
                 code,
@@ -255,6 +263,18 @@ impl Http {
         } else {
             RepositoryError::Refused(request.failed(&cause))
         })
+    }
+
+    /// What to do about a request that has reached the wrong place. `named` is the bucket's region.
+    fn region_advice(&self, named: Option<&str>, credentials: &Credentials) -> String {
+        match named.filter(|region| *region != self.region) {
+            Some(region) => format!(
+                "; the bucket is not in {}: set AWS_REGION={} and check AWS_ENDPOINT_URL, if that is set",
+                self.region,
+                shown(region, credentials)
+            ),
+            None => "; check AWS_REGION and AWS_ENDPOINT_URL".to_owned(),
+        }
     }
 }
 
@@ -290,6 +310,7 @@ impl<'a> Request<'a> {
             body: &[],
             object_bytes_max: None,
             is_removal: false,
+            is_completion: false,
         }
     }
 
@@ -317,6 +338,11 @@ impl<'a> Request<'a> {
     /// has declined it: after a timeout or a broken connection, it may still be in flight.
     pub(super) fn removal(mut self) -> Self {
         self.is_removal = true;
+        self
+    }
+
+    pub(super) fn completion(mut self) -> Self {
+        self.is_completion = true;
         self
     }
 
@@ -348,6 +374,11 @@ impl Reply {
         )
     }
 
+    /// Whether the upload was completed or aborted before this request.
+    pub(super) fn lacks_upload(&self) -> bool {
+        element(&self.text(), "Code") == "NoSuchUpload"
+    }
+
     pub(super) fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }
@@ -361,9 +392,15 @@ fn shown(text: &str, credentials: &Credentials) -> String {
         .into_iter()
         .chain([credentials.secret(), credentials.key()]);
     let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"));
-    // A server may quote the query, in which the token is encoded.
-    let text = text.split("X-Amz-").next().unwrap_or_default();
-    let printable = text
+    // A server may quote the query, in which the token is encoded. Amazon's message about a wrong
+    // region names one parameter without its value.
+    let is_only_named = |rest: &str| {
+        let after = rest.strip_prefix("X-Amz-Credential");
+        after.is_some_and(|after| after.starts_with([' ', ':']))
+    };
+    let mut starts = text.match_indices("X-Amz-").map(|(start, _)| start);
+    let end = starts.find(|start| !is_only_named(&text[*start..]));
+    let printable = text[..end.unwrap_or(text.len())]
         .trim_end()
         .chars()
         .filter(|letter| !letter.is_control());

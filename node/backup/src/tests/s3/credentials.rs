@@ -166,11 +166,15 @@ fn a_web_identity_is_exchanged_with_the_current_token() {
     };
     let replies = [
         refusal(400, "IDPCommunicationError"),
+        refusal(400, "InvalidIdentityToken"),
         refusal(403, "AccessDenied"),
     ];
     scenario
         .after_minutes(70)
         .fails(&replies, "403 AccessDenied; check AWS_ROLE_ARN");
+    let invalid = || refusal(400, "InvalidIdentityToken");
+    scenario.fails(&vec![invalid(); 4], "400 InvalidIdentityToken; check");
+    scenario.succeeds(&[invalid(), issued(WEB_IDENTITY, 3), done()], 3);
 }
 
 #[test]

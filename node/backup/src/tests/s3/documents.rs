@@ -37,7 +37,7 @@ fn listings_and_uploads_work_in_any_namespace() {
         ];
         let (put, requests) = with_replies(&replies, |store| {
             let upload = now(store.change("t", Change::BeginUpload))?;
-            now(store.change("t", Change::FinishUpload(upload, vec!["e".to_owned()])))
+            now(store.change("t", finish(&upload, &["e"])))
         });
         put.unwrap();
         assert!(requests[1].0.contains("uploadId=u"));
@@ -84,9 +84,8 @@ fn a_reply_that_is_no_complete_listing_is_refused() {
 
 #[test]
 fn an_upload_needs_the_replies_of_s3() {
-    let finish = Change::FinishUpload("u".to_owned(), Vec::new());
-    for change in [Change::BeginUpload, finish] {
-        for body in [" ", "<html></html>", "<InitiateMultipartUploadResult/>"] {
+    for change in [Change::BeginUpload, finish("u", &[])] {
+        for body in ["ok", "<html></html>", "<InitiateMultipartUploadResult/>"] {
             let replies = [(200, body.to_owned())];
             let (put, _) = with_replies(&replies, |store| now(store.change("t", change.clone())));
             assert!(matches!(put, Err(RepositoryError::Refused(_))), "{body}");
@@ -96,8 +95,8 @@ fn an_upload_needs_the_replies_of_s3() {
 
 #[test]
 fn an_etag_that_xml_cannot_hold_is_refused_without_a_request() {
-    let finish = Change::FinishUpload("u".to_owned(), vec!["e".to_owned(), "\u{1}".to_owned()]);
-    let (put, requests) = with_replies(&[], |store| now(store.change("t", finish)));
+    let change = finish("u", &["e", "\u{1}"]);
+    let (put, requests) = with_replies(&[], |store| now(store.change("t", change)));
     let error = put.unwrap_err();
     assert!(matches!(error, RepositoryError::Refused(_)), "{error}");
     assert!(error.to_string().contains("ETag of a part"), "{error}");

@@ -30,6 +30,8 @@ struct Script {
     replies: VecDeque<(u16, String)>,
     /// The clock advances by this before each reply.
     delay: Duration,
+    /// The value of `x-amz-bucket-region`.
+    region: &'static str,
     requests: Vec<Received>,
 }
 
@@ -61,8 +63,10 @@ impl Mock {
                 let unexpected = || (418, String::new());
                 let (status, body) = script.replies.pop_front().unwrap_or_else(unexpected);
                 if status != BROKEN {
-                    let headers =
-                        format!("connection: close\r\netag: \"e\"\r\nlocation: {url}/other");
+                    let headers = format!(
+                        "connection: close\r\netag: \"e\"\r\nlocation: {url}/other\r\nx-amz-bucket-region: {}",
+                        script.region
+                    );
                     let reply = format!(
                         "HTTP/1.1 {status} X\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}",
                         body.len()
@@ -93,6 +97,10 @@ impl Mock {
 
     pub(super) fn delay_replies(&self, delay: Duration) {
         self.script.lock().unwrap().delay = delay;
+    }
+
+    pub(super) fn name_region(&self, region: &'static str) {
+        self.script.lock().unwrap().region = region;
     }
 
     /// Runs `work`, which must send exactly one request for each reply.

@@ -32,7 +32,7 @@ fn every_kind_of_request_is_repeated_after_a_503() {
         (Change::Remove, error(404, "NoSuchKey", "")),
         (Change::BeginUpload, begun),
         (part, empty()),
-        (Change::FinishUpload(upload(), Vec::new()), finished),
+        (finish("u", &[]), finished),
         (Change::AbortUpload(upload()), empty()),
     ] {
         let (changed, _) = with_replies(&after_503(reply), |store| now(store.change("t", change)));

@@ -11,7 +11,7 @@ use super::provider::{self, Protocol, Provider};
 use super::source::Issued;
 use super::text_file;
 use crate::error::{RepositoryError, Result};
-use crate::store::s3::agent;
+use crate::store::s3::agent::{self, Server};
 use crate::store::s3::config::Variables;
 
 const TOKEN_VARIABLE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
@@ -87,7 +87,7 @@ fn full_uri(text: &str) -> Result<Uri> {
     let is_local = |host: &str| {
         agent::is_loopback(host) || agent::address(host).is_some_and(|own| AGENTS.contains(&own))
     };
-    let is_allowed = |uri: &Uri| provider::is_https(uri) || uri.host().is_some_and(is_local);
+    let is_allowed = |uri: &Uri| Server::of(uri).is_https || uri.host().is_some_and(is_local);
     provider::parse_uri(text).filter(is_allowed).ok_or_else(|| {
         let text = "AWS_CONTAINER_CREDENTIALS_FULL_URI must be an https URL, or an http URL of \
                     loopback, 169.254.170.2, 169.254.170.23 or [fd00:ec2::23]";

@@ -10,8 +10,9 @@ use ureq::http::{self, Uri};
 
 use super::source::Issued;
 use crate::error::{RepositoryError, Result};
-use crate::store::s3::agent;
+use crate::store::s3::agent::{self, Server};
 use crate::store::s3::config::Variables;
+use crate::store::s3::proxy;
 
 /// A request to S3 waits for this one.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
@@ -41,15 +42,18 @@ impl Provider {
         protocol: &'static Protocol,
         variables: Variables<'_>,
     ) -> Result<Self> {
-        let host = uri.host().unwrap_or_default();
-        let mut config = agent::builder(host, is_https(&uri), variables)?
+        let server = Server::of(&uri);
+        let proxy = if protocol.allows_proxy {
+            proxy::choose(server, variables)
+        } else {
+            None
+        };
+        let agent = agent::builder(server, proxy, variables)?
             .timeout_global(Some(REQUEST_TIME_MAX))
             // The next request comes long after the server has closed the connection.
-            .max_idle_connections(0);
-        if !protocol.allows_proxy {
-            config = config.proxy(None);
-        }
-        let agent = config.build().new_agent();
+            .max_idle_connections(0)
+            .build()
+            .new_agent();
         Ok(Self {
             agent,
             uri,
@@ -59,7 +63,7 @@ impl Provider {
 
     /// Posts `form`, which then contains `token`. Without a form, a `GET` has it in a header.
     pub(super) fn ask(&self, form: Option<&str>, token: Option<&str>) -> Result<Issued> {
-        let host = self.uri.host().unwrap_or_default();
+        let host = agent::route_to(Server::of(&self.uri).host, &self.agent);
         let failed = |cause: &str| format!("cannot get credentials from {host}: {cause}");
         let (status, body) = self
             .send(form, token)
@@ -79,11 +83,15 @@ impl Provider {
             "it answers {status} {code}; check {}",
             self.protocol.advice
         ));
-        // The file of an expired token may be replaced soon.
+        // The file of an expired token may be replaced soon. STS calls a good token invalid while it
+        // cannot get the keys of the issuer.
         let may_pass = matches!(status, 408 | 429 | 500 | 502..=504)
             || matches!(
                 code,
-                "IDPCommunicationError" | "Throttling" | "ExpiredTokenException"
+                "IDPCommunicationError"
+                    | "InvalidIdentityToken"
+                    | "Throttling"
+                    | "ExpiredTokenException"
             );
         Err(if may_pass {
             RepositoryError::Unavailable(text)
@@ -119,8 +127,4 @@ pub(super) fn parse_uri(text: &str) -> Option<Uri> {
     let uri: Uri = text.parse().ok()?;
     let is_plain = !uri.authority()?.as_str().contains('@') && !uri.host()?.is_empty();
     (is_plain && matches!(uri.scheme_str(), Some("http" | "https"))).then_some(uri)
-}
-
-pub(super) fn is_https(uri: &Uri) -> bool {
-    uri.scheme_str() == Some("https")
 }
