@@ -21,7 +21,8 @@ pub struct ReportedBackups {
     pub archived_ms: Option<u64>,
     /// Why the archive is not continued.
     pub archive_failure: Option<String>,
-    /// The last revision that a restore reaches, by the leader's last plan; `None` if it would fail.
+    /// The last revision that a restore reaches, by the leader's last plan and what it has archived
+    /// since; `None` if it would fail.
     pub restorable_revision: Option<u64>,
     /// The time up to which that restore has all writes.
     pub restorable_ms: Option<u64>,

@@ -310,7 +310,7 @@ families! {
     BACKUP_ARCHIVED = Gauge "kelp_backup_archive_timestamp_seconds" []
         "Unix time up to which the log archive has all writes.";
     BACKUP_RESTORABLE = Gauge "kelp_backup_restorable_timestamp_seconds" []
-        "Unix time up to which a restore has all writes, by the leader's plan of the last minute; absent while a restore would fail.";
+        "Unix time up to which a restore has all writes, by the leader's last plan and what it has archived since; absent while a restore would fail.";
     BACKUP_BREAKS = Counter "kelp_backup_archive_breaks_total" []
         "Times that the log archive broke off while this node led. Each leaves a gap until the next generation.";
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_backup::{RepositoryError, Writer};
+use kelp_backup::{Point, RepositoryError, Writer};
 use kelp_raft::{ArchiveError, ArchivedEntries, Epoch, Position, Raft, Revision};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -108,10 +108,11 @@ impl Leader<'_> {
                     writer.check_archive(after).await?;
                     // A power cut must not take from the node what the archive has.
                     task.replica.raft.sync_applied().await?;
-                    let through = entries.through();
+                    let (revision, time_ms) = (entries.through(), entries.time_ms);
                     writer.archive(task.cluster, entries, epoch).await?;
+                    self.note_appended(after, Point { revision, time_ms });
                     has_written = true;
-                    through
+                    revision
                 }
             };
             task.backups.update(|progress| {
@@ -175,7 +176,9 @@ impl Leader<'_> {
         let position = position.await.map_err(RepositoryError::Source)?;
         let is_idle = Some(position.revision) == self.archived();
         if is_idle {
+            let revision = position.revision;
             writer.note_idle(position, time_ms).await?;
+            self.note_appended(revision, Point { revision, time_ms });
         }
         Ok(is_idle)
     }

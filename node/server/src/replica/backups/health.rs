@@ -1,8 +1,11 @@
 //! Reports what a restore would do, by its plan for a fresh listing, and has the obstacles removed.
+//!
+//! A listing costs requests, so between two plans the leader adds what it has archived itself.
 
 use std::time::Duration;
 
 use kelp_backup::{Coverage, Point, Scope};
+use kelp_raft::Revision;
 use kelp_seams::mutant;
 use tokio::time::{Instant, timeout};
 
@@ -29,7 +32,45 @@ struct Finding {
     coverage: Option<Coverage>,
 }
 
+/// A stretch of the archive that the target has acknowledged.
+#[derive(Clone, Copy)]
+pub(super) struct Appended {
+    after: Revision,
+    end: Point,
+}
+
+impl Appended {
+    /// How far a restore gets that reaches `planned` without this stretch.
+    fn extend(self, planned: Point) -> Point {
+        if !(self.after..=self.end.revision).contains(&planned.revision) {
+            return planned;
+        }
+        Point {
+            revision: self.end.revision,
+            time_ms: self.end.time_ms.max(planned.time_ms),
+        }
+    }
+}
+
 impl Leader<'_> {
+    /// Reports that the archive now continues from `after` to `end`.
+    pub(super) fn note_appended(&self, after: Revision, end: Point) {
+        {
+            let appended = &mut self.state().appended;
+            let continued = appended.filter(|own| own.end.revision == after);
+            let after = continued.map_or(after, |own| own.after);
+            *appended = Some(Appended { after, end });
+        }
+        let reach = {
+            let progress = lock(&self.task.backups.progress);
+            progress.restorable_revision.zip(progress.restorable_ms)
+        };
+        self.report(reach.map(|(revision, time_ms)| Point {
+            revision: Revision::new(revision),
+            time_ms,
+        }));
+    }
+
     /// Never ends.
     pub(super) async fn check_health(&self) {
         let (mut full, mut mended_at, mut has_failed) =
@@ -72,6 +113,11 @@ impl Leader<'_> {
                 });
             }
             let reach = finding.reach.as_ref().ok().copied();
+            let is_short = reach.map(|own| own.revision) < archived;
+            if is_short {
+                // The target has lost some of it.
+                self.state().appended = None;
+            }
             self.report(reach);
             // The parent of a new shard needs a few seconds to archive the split.
             let is_early = self.state().newest.is_none() && !has_failed;
@@ -82,7 +128,6 @@ impl Leader<'_> {
                 cause.map(|cause| format!("a restore would fail: {cause}")),
             );
             let is_broken = reach.is_none() || !finding.is_newest_intact;
-            let is_short = reach.map(|own| own.revision) < archived;
             if (is_broken || is_short || !finding.has_marker)
                 && mended_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL)
             {
@@ -125,7 +170,9 @@ impl Leader<'_> {
         found.await.ok()
     }
 
-    fn report(&self, reach: Option<Point>) {
+    fn report(&self, planned: Option<Point>) {
+        let appended = self.state().appended;
+        let reach = planned.map(|planned| appended.map_or(planned, |own| own.extend(planned)));
         self.task.backups.update(|progress| {
             progress.restorable_revision = reach.map(|own| own.revision.get());
             progress.restorable_ms = reach.map(|own| own.time_ms);
@@ -138,6 +185,31 @@ impl Leader<'_> {
         self.archive_due.notify_one();
         if needs_generation && !lock(&self.task.backups.progress).is_running {
             self.task.backups.wanted.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_stretch_that_continues_the_plan_extends_it() {
+        let point = |revision, time_ms| Point {
+            revision: Revision::new(revision),
+            time_ms,
+        };
+        let appended = Appended {
+            after: Revision::new(10),
+            end: point(20, 500),
+        };
+        for (planned, reach) in [
+            (point(9, 100), point(9, 100)),
+            (point(10, 100), point(20, 500)),
+            (point(20, 600), point(20, 600)),
+            (point(21, 700), point(21, 700)),
+        ] {
+            assert_eq!(appended.extend(planned), reach);
         }
     }
 }

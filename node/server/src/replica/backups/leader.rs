@@ -8,6 +8,7 @@ use kelp_raft::{Raft, Revision};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
+use super::health::Appended;
 use super::{BackupSchedule, BackupTask};
 use crate::base::lock::lock;
 
@@ -48,6 +49,8 @@ pub(super) struct State {
     /// What was read of the target is outdated if this has changed meanwhile.
     pub(super) added_count: u64,
     pub(super) needs_survey: bool,
+    /// What this leader has archived last, without a gap.
+    pub(super) appended: Option<Appended>,
     problems: [Option<Failure>; Part::COUNT],
 }
 
