@@ -162,7 +162,11 @@ impl Shell<'_> {
             .grammar
             .find_subcommand(OsStr::from_bytes(&words[0]))
             .is_some();
-        if !is_own && redis::is_command(&words) {
+        let is_shadowed = redis::is_shadowed(&words);
+        if is_shadowed && words[0] == b"scan" {
+            terminal::message("this is Redis' SCAN: for the next page, type it in capitals");
+        }
+        if is_shadowed || !is_own && redis::is_command(&words) {
             words.splice(..0, ["redis", "--"].map(Vec::from));
         }
         let arguments = words.into_iter().map(OsString::from_vec);

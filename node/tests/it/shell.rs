@@ -323,3 +323,35 @@ fn piped_lines_print_what_the_commands_print_and_return_the_highest_exit_code() 
     assert_eq!(run("get c", "").code, Some(1));
     assert!(!user.kelp.path(".local").exists());
 }
+
+#[test]
+fn a_line_in_the_form_of_a_redis_command_acts_as_on_the_redis_port() {
+    let user = User::of(3);
+    let run = |script: &str| user.kelp.run_with_input("shell", script.as_bytes());
+    let keys = Vec::from_iter((10..35).map(|number| format!("key{number}")));
+    user.kelp
+        .succeeds(&format!("redis MSET {} v", keys.join(" v ")));
+
+    let (mut cursor, mut pages) = ("0".to_owned(), Vec::new());
+    while pages.is_empty() || cursor != "0" {
+        let page = user
+            .kelp
+            .succeeds(&format!("redis SCAN {cursor} COUNT 10 -o json"));
+        let found: Vec<String>;
+        (cursor, found) = serde_json::from_str(&page).unwrap();
+        pages.push(found);
+    }
+    assert_eq!(pages, Vec::from_iter(keys.chunks(10)));
+    for (line, count) in [
+        ("SCAN 0 COUNT 3", 3),
+        ("scan 0 count 3", 3),
+        ("scan 0", 10),
+        ("scan -- 0", 25),
+        ("scan key10 key12", 2),
+    ] {
+        assert_eq!(run(line).output.matches("key").count(), count, "{line}");
+    }
+
+    let script = "del key10 key11 none\nexpire key12 100\nexpire key12 50 GT\n";
+    assert_eq!(run(script).output, "2\n1\n0\n");
+}

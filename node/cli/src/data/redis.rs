@@ -40,6 +40,15 @@ pub(crate) fn run(args: RedisArgs, context: Context<'_>) -> Result<Exit, Failure
         let client = target.client_with_session()?;
         let reply = client.command_with(words, &target.request_options()).await;
         reply.map_err(failure_of)
+    })
+    .map_err(|failure| {
+        let is_scan = args.words[0].eq_ignore_ascii_case("scan");
+        if is_scan && failure.message.contains("CROSSSLOT") {
+            failure
+                .hint("SCAN works on the Redis port, and `kelp scan --limit 10` takes a page here")
+        } else {
+            failure
+        }
     })?;
     match target.output {
         OutputFormat::Table => terminal::line(reply_lines(&reply, escape).join("\n"))?,
@@ -61,6 +70,21 @@ pub(crate) fn is_command(words: &[Vec<u8>]) -> bool {
         row => row,
     };
     row.is_some_and(is_about_data)
+}
+
+/// Whether a line that starts with the name of a command of `kelp` has the form of the Redis command
+/// of that name. Except for `scan 0`, the command of `kelp` would refuse it.
+pub(crate) fn is_shadowed(words: &[Vec<u8>]) -> bool {
+    let is_number = |word: &[u8]| !word.is_empty() && word.iter().all(u8::is_ascii_digit);
+    let words = Vec::from_iter(words.iter().map(Vec::as_slice));
+    let has_flag = words.iter().any(|word| word.starts_with(b"-"));
+    !has_flag
+        && match words[..] {
+            [b"scan", b"0"] | [b"del", _, _, ..] => true,
+            [b"scan", cursor, _, _, ..] => is_number(cursor),
+            [b"expire", _, seconds, ..] => is_number(seconds),
+            _ => false,
+        }
 }
 
 /// The first words of the commands that `kelp redis` can run, in lower case.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kelp_raft::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_redis::command::Command;
+use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{DATABASE_COUNT, Error, Request};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
@@ -45,8 +46,12 @@ impl Session {
             absent_through: 0,
             commands,
         };
+        // Only apply stores the cursor of a SCAN; on a view, that command would return all keys.
+        let is_read = |spec: &&Command| {
+            spec.has(Flag::ReadOnly) && spec.route != Route::Direct(DirectCommand::Scan)
+        };
         // Only apply tells the slot of a kept script.
-        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) && !self.relay.has_kept() {
+        if specs.iter().all(is_read) && !self.relay.has_kept() {
             let options = ReadOptions {
                 deadline: options.deadline,
                 ..ReadOptions::default()
