@@ -54,6 +54,9 @@ pub const AUTHORITY_LIFETIME: Duration = Duration::from_hours(24 * 365 * 20);
 /// Default lifetime of a leaf certificate. Leaves a margin for yearly rotation.
 pub const LEAF_LIFETIME: Duration = Duration::from_hours(24 * 365 * 2);
 
+/// The hosts that the certificate of every node has.
+const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
 /// Certificates are backdated for hosts whose clock is days behind, such as without a battery.
 const BACKDATING: Duration = Duration::from_hours(24 * 7);
 
@@ -96,10 +99,9 @@ pub struct NodeRequest {
 impl NodeRequest {
     /// A request for `node` that includes the loopback names, for clients on the same host.
     pub fn local(node: NodeId) -> Self {
-        let hosts = ["localhost", "127.0.0.1", "::1"];
         Self {
             node,
-            hosts: hosts.map(str::to_owned).to_vec(),
+            hosts: LOCAL_HOSTS.map(str::to_owned).to_vec(),
             lifetime: LEAF_LIFETIME,
         }
     }

@@ -5,6 +5,7 @@
 mod access;
 mod backups;
 mod checker;
+mod differences;
 mod explain;
 mod table;
 
@@ -14,7 +15,7 @@ use serde::Serialize;
 
 use crate::status_report::{
     FullStatus, ReportedAccess, ReportedBackups, ReportedHeartbeat, ReportedMember,
-    ReportedQuarantine, ReportedRole, StatusReport,
+    ReportedQuarantine, ReportedRole, ReportedSetup, StatusReport,
 };
 
 use checker::{Checker, behind};
@@ -37,6 +38,8 @@ pub struct Answer {
     pub held_at: Option<u32>,
     /// `None` also without the option `backup_to`.
     pub backups: Option<ReportedBackups>,
+    /// `None` also if the member is too old to report it.
+    pub setup: Option<ReportedSetup>,
     /// Why there is no answer.
     pub failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -61,6 +64,7 @@ impl Answer {
             behind: status.behind,
             held_at: status.held_at,
             backups: status.backups,
+            setup: status.setup,
             failure: None,
             reported: Vec::new(),
         }
@@ -77,6 +81,7 @@ impl Answer {
             behind: None,
             held_at: None,
             backups: None,
+            setup: None,
             failure: Some(failure),
             reported: Vec::new(),
         }
@@ -112,6 +117,9 @@ pub struct ClusterView {
     quarantined: Vec<ReportedQuarantine>,
     /// How many more voters may go down before writes stop.
     can_lose: usize,
+    /// The nodes that answer, if the silent voters are enough for a quorum of their own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    seen_from: Vec<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
     access: Option<ReportedAccess>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -144,6 +152,9 @@ struct NodeView {
     writes: Option<bool>,
     /// A description of the node's problem, if any.
     problem: Option<String>,
+    /// How its options or its certificate differ from those of the other voters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    differs: Option<String>,
     /// The release that the node runs; null if unknown.
     version: Option<String>,
 }
@@ -206,6 +217,7 @@ impl ClusterView {
             heartbeats_blocked: blocked(&reports),
             quarantined,
             can_lose: checker.can_lose(),
+            seen_from: checker.partial_viewers(),
             access: access::combined(answers),
             backups: backups::combined(answers, leader),
             voters: answers.iter().filter(|answer| answer.member.voter).count(),
@@ -214,8 +226,26 @@ impl ClusterView {
         }
     }
 
+    /// The leader that a majority follows.
+    pub fn leader(&self) -> Option<u16> {
+        self.leader
+    }
+
     pub fn health(&self) -> Health {
         self.health
+    }
+
+    /// The nodes whose view this is, as in `node 1`, if the others may serve without them.
+    pub fn viewers(&self) -> Option<String> {
+        let ids = Vec::from_iter(self.seen_from.iter().map(u16::to_string));
+        let noun = if ids.len() == 1 { "node" } else { "nodes" };
+        (!ids.is_empty()).then(|| format!("{noun} {}", ids.join(", ")))
+    }
+
+    /// The voters whose options or certificates differ from those of the others.
+    pub fn differing(&self) -> impl Iterator<Item = u16> {
+        let nodes = self.nodes.iter();
+        nodes.filter_map(|node| node.differs.as_ref().map(|_| node.id))
     }
 
     /// One line of JSON.
@@ -246,7 +276,10 @@ impl ClusterView {
             notes.push('\n');
         }
         let open = self.access.as_ref().map_or_default(access::note);
-        let backups = self.backups.as_ref().map_or_default(backups::note);
+        let mut backups = self.backups.as_ref().map_or_default(backups::note);
+        if let Some(viewers) = self.viewers().filter(|_| !backups.is_empty()) {
+            backups = format!("as last known to {viewers}, {backups}");
+        }
         let heartbeats = self.note_of_heartbeats();
         format!("{quarantined}{notes}{heartbeats}{backups}{open}")
     }
@@ -267,6 +300,15 @@ impl ClusterView {
     /// The summary in one line.
     pub fn headline(&self) -> String {
         let up = self.nodes.iter().filter(|node| node.state == "up").count();
+        if let Some(viewers) = self.viewers() {
+            return format!(
+                "cluster {}: no quorum as seen from {viewers}; writes are refused there, but the \
+                 others may be serving; term {}, {up} of {} nodes answer",
+                self.cluster_id,
+                self.term,
+                self.nodes.len()
+            );
+        }
         let health = match self.health {
             Health::Healthy => "healthy".to_owned(),
             Health::Degraded => "degraded: it serves, but not every node is well".to_owned(),
@@ -309,6 +351,7 @@ impl NodeView {
             reads: checker.serves_reads(answer),
             writes: checker.serves_writes(answer),
             problem: explain::problem(answer, checker),
+            differs: checker.difference(answer),
             version: answer.version.clone().or_else(|| {
                 let sent = heartbeat?.version.clone();
                 sent.filter(|version| version != AMBIGUOUS_VERSION)
@@ -341,18 +384,24 @@ const AMBIGUOUS_VERSION: &str = "0.1.0";
 /// The reported state of heartbeats that do not arrive.
 const BLOCKED: &str = "blocked";
 
-/// The heartbeats of `node` as seen by the leader, or by another node if the leader has no data.
+/// The heartbeats of `node` as seen by the leader, or by another node if the leader has no data. One
+/// that is cut off comes last: it misses those of all.
 fn heartbeat_of<'a>(
     node: u16,
     leader: Option<u16>,
     reports: &[&'a StatusReport],
 ) -> Option<&'a ReportedHeartbeat> {
-    let leads = |report: &&&'a StatusReport| Some(report.node) == leader;
-    let (leading, others): (Vec<_>, Vec<_>) = reports.iter().partition(leads);
-    let mut viewers = leading.into_iter().chain(others);
-    viewers.find_map(|report: &&'a StatusReport| {
-        report.heartbeats.iter().find(|seen| seen.peer == node)
-    })
+    let seen = reports.iter().filter_map(|report| {
+        let rank = (
+            Some(report.node) != leader,
+            report.hears_leader == Some(false),
+        );
+        Some((
+            rank,
+            report.heartbeats.iter().find(|seen| seen.peer == node)?,
+        ))
+    });
+    seen.min_by_key(|(rank, _)| *rank).map(|(_, seen)| seen)
 }
 
 fn blocked(reports: &[&StatusReport]) -> Vec<Blocked> {

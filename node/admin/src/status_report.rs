@@ -8,10 +8,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::members::host_of;
+
 #[doc(hidden)]
 mod backups;
+pub(crate) mod setup;
 
 pub use backups::ReportedBackups;
+pub use setup::ReportedSetup;
 
 /// The current Raft role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,16 @@ pub struct ReportedMember {
     pub peer: String,
     /// Where its metrics are.
     pub http: String,
+}
+
+impl ReportedMember {
+    /// Whether one of its addresses has this host.
+    #[doc(hidden)]
+    pub fn is_at(&self, host: &str) -> bool {
+        [&self.client, &self.peer, &self.http]
+            .iter()
+            .any(|address| host_of(address).eq_ignore_ascii_case(host))
+    }
 }
 
 /// The state of another member from its UDP heartbeats. Null means unknown or stale.
@@ -233,6 +247,9 @@ pub struct FullStatus {
     /// Absent without the option `backup_to`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<ReportedBackups>,
+    /// Absent before 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<ReportedSetup>,
 }
 
 impl FullStatus {

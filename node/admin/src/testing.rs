@@ -80,6 +80,7 @@ pub fn up(id: u16, leader: Option<u16>) -> Answer {
         behind: None,
         held_at: None,
         backups: None,
+        setup: None,
         failure: None,
         reported: Vec::new(),
     }

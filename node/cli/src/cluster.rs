@@ -4,6 +4,7 @@ pub(crate) mod doctor;
 pub(crate) mod join;
 pub(crate) mod leader;
 pub(crate) mod member;
+pub(crate) mod new_node;
 pub(crate) mod node_name;
 pub(crate) mod samples;
 pub(crate) mod shard;

@@ -161,7 +161,7 @@ pub struct NodeExtras {
     /// Makes the console on the HTTP port; `None` leaves it out.
     #[doc(hidden)]
     pub console: Option<OpenConsole>,
-    /// The names and texts of the options that the new nodes of a split should have too.
+    /// The names and texts of the options that new nodes should have too.
     #[doc(hidden)]
     pub inherited: Vec<(String, String)>,
 }

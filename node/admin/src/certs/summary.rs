@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
-use super::{CertsError, Identity, files, names};
+use super::{CertsError, Identity, LOCAL_HOSTS, files, names};
 
 /// The readable parts of one certificate.
 #[derive(Clone, Debug)]
@@ -44,6 +44,15 @@ pub struct CertificateSummary {
 }
 
 impl CertificateSummary {
+    /// Its names in their order, without those that every node gets, and without wildcards.
+    #[doc(hidden)]
+    pub fn given_hosts(&self) -> impl Iterator<Item = &str> {
+        let names = self.names.iter().map(String::as_str);
+        names.filter(|name| {
+            !(names::is_internal_name(name) || LOCAL_HOSTS.contains(name) || name.contains('*'))
+        })
+    }
+
     /// The names of `earlier` for which this certificate is not valid.
     #[doc(hidden)]
     pub fn lacks_names_of<'a>(&self, earlier: &'a Self) -> Vec<&'a str> {

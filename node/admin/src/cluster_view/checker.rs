@@ -3,7 +3,7 @@
 //! A node that answers the CLI may still be cut off from its peers, so its own report is not
 //! enough. It counts only if it and the leader hear each other and its disk accepts writes.
 
-use super::{Answer, Health};
+use super::{Answer, Health, differences};
 use crate::status_report::{ReportedMember, ReportedRole, StatusReport};
 
 /// A node lags if it has more committed entries than this left to apply. Under full load, reports
@@ -55,6 +55,24 @@ impl<'a> Checker<'a> {
         self.voters().filter(|answer| self.follows(answer)).count() >= self.majority()
     }
 
+    /// Whether the silent voters are a majority, which may have a leader that no answer shows.
+    pub(super) fn is_partial(&self) -> bool {
+        let silent = self.voters().filter(|answer| answer.report.is_none());
+        !self.has_quorum() && silent.count() >= self.majority()
+    }
+
+    /// The nodes that answer, if the view is partial.
+    pub(super) fn partial_viewers(&self) -> Vec<u16> {
+        let answering = self.answers.iter().filter(|answer| answer.report.is_some());
+        let ids = answering.map(|answer| answer.member.id);
+        ids.filter(|_| self.is_partial()).collect()
+    }
+
+    /// How the member differs from the other voters. The text follows "node N ".
+    pub(super) fn difference(&self, answer: &Answer) -> Option<String> {
+        differences::of(answer, self.answers)
+    }
+
     pub(super) fn health(&self) -> Health {
         if !self.has_quorum() {
             Health::NoQuorum
@@ -81,7 +99,7 @@ impl<'a> Checker<'a> {
     pub(super) fn serves_reads(&self, answer: &Answer) -> Option<bool> {
         let Some(report) = &answer.report else {
             let is_heard = self.is_heard_by_leader(answer.member.id) == Some(true);
-            return (!is_heard).then_some(false);
+            return (!is_heard && !self.is_partial()).then_some(false);
         };
         let reaches_leader = self.leader.is_some_and(|leader| reaches(report, leader));
         let is_current = self.keeps_up(report) && !self.is_behind(answer);
@@ -179,6 +197,7 @@ impl<'a> Checker<'a> {
             && report.no_room.is_none()
             && self.leader.is_some_and(|leader| reaches(report, leader))
             && self.unreached_member(report).is_none()
+            && self.difference(answer).is_none()
     }
 
     /// A member that runs and that this node does not reach, with the reason.

@@ -7,14 +7,14 @@ use super::Answer;
 use super::checker::{Checker, has_expired, unreached};
 use crate::certs::expiry::{in_words, notice};
 use crate::clock_skew::skewed_clocks;
-use crate::status_report::{ReportedTransfer, StatusReport};
+use crate::status_report::{ReportedRole, ReportedTransfer, StatusReport};
 
 /// One line per finding.
 pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
     let leader = checker.leader.filter(|_| checker.has_quorum());
     let mut notes = Vec::new();
     if leader.is_none() {
-        notes.extend(why_no_leader(answers));
+        notes.extend(why_no_leader(answers, checker.is_partial()));
     } else {
         let problems = answers.iter().filter_map(|answer| {
             let problem = problem(answer, checker)?;
@@ -22,6 +22,10 @@ pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
         });
         notes.extend(problems);
     }
+    notes.extend(answers.iter().filter_map(|answer| {
+        let difference = checker.difference(answer)?;
+        Some(format!("node {} {difference}", answer.member.id))
+    }));
     notes.extend(transfers(answers));
     notes.extend(no_room(answers));
     notes.extend(answers.iter().filter_map(relaxed_sync));
@@ -131,7 +135,7 @@ fn certificates(answers: &[Answer]) -> Vec<String> {
 }
 
 /// Explains a missing leader per voter: reachability, vote, log lag and missing heartbeats.
-fn why_no_leader(answers: &[Answer]) -> Vec<String> {
+fn why_no_leader(answers: &[Answer], is_partial: bool) -> Vec<String> {
     let voters = answers.iter().filter(|answer| answer.member.voter);
     let answering: BTreeSet<u16> = voters
         .clone()
@@ -143,11 +147,18 @@ fn why_no_leader(answers: &[Answer]) -> Vec<String> {
     let say = |answer: &Answer| {
         let (id, peer) = (answer.member.id, &answer.member.peer);
         let Some(report) = &answer.report else {
-            return format!(
-                "node {id} does not answer: start it, or see whether {peer} is reached"
-            );
+            let advice = if is_partial {
+                let client = &answer.member.client;
+                format!(
+                    "it is down, or cut off from here; on its host, ask {client} for the status"
+                )
+            } else {
+                format!("start it, or see whether {peer} is reached")
+            };
+            return format!("node {id} does not answer: {advice}");
         };
         let vote = match report.voted_for {
+            _ if report.role == ReportedRole::Leader => "has lost its majority".to_owned(),
             Some(voted) if voted == id => "stands for election".to_owned(),
             Some(voted) => format!("has voted for node {voted}"),
             None => "has not voted yet".to_owned(),

@@ -41,6 +41,37 @@ fn the_json_is_the_fixed_one() {
 }
 
 #[test]
+fn a_node_that_reaches_no_majority_says_whose_view_it_shows() {
+    let alone = view(&[down(1), up(2, None), down(3)]);
+    let text = alone.table();
+    for part in [
+        "no quorum as seen from node 2;",
+        "down, or cut off from here",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert!(!text.contains("start it"), "{text}");
+    assert!(alone.json().contains(r#""seen_from":[2]"#));
+    assert_eq!(alone.nodes[0].serves(), "unknown");
+    // No quorum can exist without one of these two.
+    assert_eq!(view(&[up(1, None), up(2, None), down(3)]).viewers(), None);
+}
+
+#[test]
+fn a_former_leader_that_is_cut_off_blames_no_other_node() {
+    let former = up_with(1, Some(1), |report| {
+        (report.term, report.hears_leader) = (2, Some(false));
+        report.heartbeats[1].age_ms = Some(9_000);
+    });
+    let all = view(&[former.clone(), up(2, Some(3)), up(3, Some(3))]);
+    assert_eq!(all.leader(), Some(3));
+    assert_eq!(all.nodes[2].heartbeat_age_ms, Some(33));
+    let alone = view(&[former, down(2), down(3)]);
+    assert_eq!(alone.leader(), None);
+    assert!(alone.notes().contains("node 1 has lost its majority"));
+}
+
+#[test]
 fn a_quarantined_node_is_named_with_its_reason_until_it_answers() {
     let reported = ReportedQuarantine {
         node: 3,
@@ -117,7 +148,7 @@ fn a_node_that_is_behind_by_a_few_entries_can_still_be_no_spare() {
 
 #[test]
 fn the_table_says_what_to_do_without_a_quorum() {
-    let table = view(&[up(1, None), down(2), down(3)]).table();
+    let table = view(&[up(1, None), up(2, None), down(3)]).table();
     assert!(
         table.contains("writes are refused until 2 voters are up"),
         "{table}"

@@ -162,6 +162,13 @@ pub fn problems_between(members: &[MemberSettings]) -> Vec<String> {
     problems
 }
 
+/// The host of `HOST:PORT`, without brackets.
+#[doc(hidden)]
+pub fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_matches(['[', ']'])
+}
+
 /// Describes an address conflict between two members, if any.
 fn conflict(one: &MemberSettings, other: &MemberSettings) -> Option<String> {
     if one.peer == other.peer {

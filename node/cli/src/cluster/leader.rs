@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_server::observe::cluster_view::ClusterView;
 use kelp_server::ports::members::RequestedChange;
 use serde_json::json;
 
@@ -55,14 +56,20 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
     match args.command {
         LeaderCommand::Show(args) => {
             let target = args.client.resolve(context)?;
-            let (mut report, _) = block_on(query_members(&target))?;
+            let (mut report, mut answers) = block_on(query_members(&target))?;
             let routing = block_on(Routing::find(&target))?;
             let shard = routing.choose(args.choice, None)?;
             if !routing.shards().is_empty() {
-                (report, _) = block_on(query_members(&routing.target(shard)))?;
+                (report, answers) = block_on(query_members(&routing.target(shard)))?;
             }
-            let message = "no node leads now: `kelp status` shows who is missing";
-            let leader = report.leader.ok_or_else(|| Failure::unavailable(message))?;
+            // A node that is cut off remembers its last leader, which may be itself.
+            let heard = report.leader.filter(|_| report.hears_leader != Some(false));
+            let leader = ClusterView::new(report.cluster_id, &answers).leader();
+            let message =
+                "no node leads now among those that answer: `kelp status` shows who is missing";
+            let leader = leader
+                .or(heard)
+                .ok_or_else(|| Failure::unavailable(message))?;
             print(&target, leader)
         }
         LeaderCommand::Move(args) => {

@@ -2,22 +2,22 @@
 
 mod list;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::config::quantity::parse_duration;
+use kelp_server::ports::administration::ShardNode;
 use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
+use serde::Serialize;
 
 use super::join::Join;
+use super::new_node::{Steps, Template};
 use super::node_name::NodeName;
 use super::shard::routing::{Routing, ShardChoice, join_peers};
-use super::status::query_members;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
@@ -64,7 +64,8 @@ struct ListArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The cluster assigns a new node id. The node copies the data and becomes a voter once it has
-caught up. The command prints the next steps: issue certificates, then start the node.
+caught up. The command prints the next steps: issue certificates, then start the node with the
+options of the members.
 
 Examples:
   kelp member add 10.0.0.4:4801
@@ -131,6 +132,15 @@ struct ChangeArgs {
     client: ClientArgs,
 }
 
+/// The JSON of `kelp member add`.
+#[derive(Serialize)]
+struct Added {
+    #[serde(flatten)]
+    done: ChangeDone,
+    #[serde(flatten)]
+    steps: Steps,
+}
+
 pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         MemberCommand::List(args) => {
@@ -163,22 +173,18 @@ fn add(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let shard = routing.choose(args.options.choice, None)?;
     let target = routing.target(shard);
     let done = request_change(&target, change, args.options.expect)?;
+    let steps = block_on(async { Ok(steps(&routing, shard, done.id, member).await) })?;
     drop(progress);
-    let others = match routing.shards() {
-        [] => other_peers(done.id, &target),
-        shards => join_peers(shards, shard),
-    };
-    print(target.output, &done, || {
-        start_steps(done.id, &member, &others, &[])
-    })?;
+    let added = Added { done, steps };
+    print(target.output, &added, || added.steps.text())?;
     if args.wait {
         let join = Join {
-            node: done.id,
+            node: added.done.id,
             stays_learner: args.learner,
             silence_max: None,
         };
         block_on(join.wait(&target))?;
-        terminal::message(format!("node {} has joined", done.id));
+        terminal::message(format!("node {} has joined", join.node));
     }
     Ok(Exit::Done)
 }
@@ -227,55 +233,30 @@ impl AddArgs {
     }
 }
 
-/// The peer addresses of all members but `id`.
-fn other_peers(id: u16, target: &Target) -> String {
-    let members = block_on(query_members(target));
-    let others = members.map(|(_, members)| {
-        let others = members.into_iter().filter(|answer| answer.member.id != id);
-        let others = others.map(|answer| answer.member.peer);
-        others.collect::<Vec<_>>().join(",")
-    });
-    others.unwrap_or_else(|_| "A:4801,B:4801".to_owned())
-}
-
-/// Instructions for starting a new node, which joins the peers `others`. `options` are quoted.
-pub(super) fn start_steps(
-    id: u16,
-    member: &RequestedMember,
-    others: &str,
-    options: &[String],
-) -> String {
-    let RequestedMember {
-        peer, client, http, ..
-    } = member;
-    let host = for_shell(host_of(peer));
-    let [peer, client, http] = [peer, client, http].map(|address| listen_address(address));
-    // The brackets of an IPv6 address are a pattern for a shell.
-    let [peer, client, http, others] = [peer.as_str(), &client, &http, others].map(for_shell);
-    let options: String = options.iter().flat_map(|option| [" ", option]).collect();
-    format!(
-        "node {id} may join\n\
-         make its certificates where the authority's key is, and copy the folder to {host}:\n  \
-         kelp certs issue --ca-dir authority --node {id} --host {host} --out n{id}\n\
-         start it there, on an empty directory:\n  \
-         kelp start --dir /var/lib/kelp --certs n{id} --client {client} --peer {peer} --http {http} \\\n    \
-         --join {others}{options}\n"
-    )
-}
-
-/// The host of `HOST:PORT`, without brackets.
-pub(super) fn host_of(address: &str) -> &str {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_matches(['[', ']'])
-}
-
-/// Where a node listens that is reached at `address`. It cannot listen on a name.
-pub(super) fn listen_address(address: &str) -> String {
-    match address.rsplit_once(':') {
-        Some(("localhost", port)) => format!("127.0.0.1:{port}"),
-        Some((_, port)) if address.parse::<SocketAddr>().is_err() => format!("0.0.0.0:{port}"),
-        _ => address.to_owned(),
-    }
+/// How to start the node `id` that `shard` has admitted.
+async fn steps(routing: &Routing, shard: u32, id: u16, new: RequestedMember) -> Steps {
+    let target = routing.target(shard);
+    let answers = async { Ok(routing.members(&target, shard).await?.1) };
+    let (template, answers) = Template::query(&target, shard, answers).await;
+    let node = |id, name, peer, client, http| ShardNode {
+        id,
+        name,
+        peer,
+        client,
+        http,
+    };
+    let others = answers.into_iter().map(|answer| answer.member);
+    let others = others.filter(|other| other.id != id);
+    let mut members =
+        Vec::from_iter(others.map(|own| node(own.id, own.name, own.peer, own.client, own.http)));
+    let join = match routing.shards() {
+        [] if members.is_empty() => "PEER_OF_A_MEMBER".to_owned(),
+        [] => Vec::from_iter(members.iter().map(|member| &*member.peer)).join(","),
+        shards => join_peers(shards, shard),
+    };
+    members.extend(routing.shards().iter().flat_map(|own| own.nodes.clone()));
+    let new = node(id, new.name, new.peer, new.client, new.http);
+    template.steps(&[new], &members, &join)
 }
 
 /// Requests a change of a member from its shard.

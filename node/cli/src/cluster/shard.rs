@@ -1,8 +1,8 @@
 //! `kelp shard`: checks and enables the slot rule, and splits and lists shards.
 
 mod check;
+pub(crate) mod enable;
 mod list;
-mod options;
 mod preview;
 pub(crate) mod routing;
 mod slots;
@@ -58,7 +58,13 @@ enum ShardCommand {
         client: ClientArgs,
     },
     /// Refuse the requests that break the slot rule
-    Enable(ClientArgs),
+    Enable {
+        /// Even if the last check has found such requests
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
     /// Stop refusing them
     Disable(ClientArgs),
     /// Show whether the slot rule is enabled
@@ -87,6 +93,7 @@ enum ShardCommand {
 }
 
 pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let mut needs_clean_check = false;
     let (client, request) = match args.command {
         ShardCommand::Check { duration, client } => {
             return block_on(check::run(&client.resolve(context)?, duration));
@@ -115,11 +122,17 @@ pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure
                 "shard 0 serves again\n".to_owned()
             });
         }
-        ShardCommand::Enable(client) => (client, ShardRequest::Enable),
+        ShardCommand::Enable { force, client } => {
+            needs_clean_check = !force;
+            (client, ShardRequest::Enable)
+        }
         ShardCommand::Disable(client) => (client, ShardRequest::Disable),
         ShardCommand::Status(client) => (client, ShardRequest::Status),
     };
     let target = client.resolve(context)?;
+    if needs_clean_check {
+        block_on(enable::refuse_after_violations(&target))?;
+    }
     let SlotRuleReport {
         enabled, missing, ..
     } = block_on(ask(&target, request))?;
@@ -143,7 +156,10 @@ pub(crate) async fn request(
     Ok(call(target, &AccessRequest::Shards(request)).await?.0)
 }
 
-async fn query<T: DeserializeOwned>(target: &Target, query: ShardQuery) -> Result<T, Failure> {
+pub(super) async fn query<T: DeserializeOwned>(
+    target: &Target,
+    query: ShardQuery,
+) -> Result<T, Failure> {
     Ok(call(target, &AccessRequest::ShardQuery(query)).await?.0)
 }
 

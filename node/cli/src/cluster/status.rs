@@ -33,7 +33,8 @@ const EXAMPLES: &str = "\
 Discovers all nodes from any endpoint and queries each, directly or through another node. LAG is
 the number of log entries not yet applied. SERVES shows which requests the node can serve.
 VERSION is the release that it runs. A narrow terminal gets fewer columns.
-`can lose N more` is the number of nodes that can fail without stopping writes.
+`can lose N more` is the number of nodes that can fail without stopping writes. A voter whose
+options differ in a way that matters at a failover is named, and the cluster is then degraded.
 Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
 answered; 5 two endpoints are on different histories. With several shards it shows one row
 for each, and the worst gives the exit code.

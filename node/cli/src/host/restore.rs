@@ -4,6 +4,7 @@ pub(super) mod directory;
 mod origin;
 pub(crate) mod trial;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -12,6 +13,13 @@ use kelp_command::words::for_shell;
 use kelp_command::{Environment, Exit, Failure, terminal};
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, RestoreAs, Revision};
+use kelp_server::ports::administration::ShardNode;
+use kelp_server::security::certs::{describe, layout};
+
+use crate::cluster::new_node::start_command;
+
+/// Those of `--client`, `--peer` and `--http`.
+const DEFAULT_PORTS: [u16; 3] = [4800, 4801, 4802];
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -78,6 +86,45 @@ impl RestoreArgs {
             Some(shard) => RestoreAs::NewShard(shard),
         }
     }
+
+    /// Starts the restored node on the first host of its certificate. It joins `other_shard`.
+    fn start_command(&self, id: u16, other_shard: Option<&str>) -> String {
+        let certificate = describe(&layout::certificate_in(&self.certs)).ok();
+        let host = certificate
+            .as_ref()
+            .and_then(|own| own.given_hosts().next());
+        let name = self.name.clone().unwrap_or_else(|| format!("n{id}"));
+        let node = host.map(|host| {
+            let [client, peer, http] = DEFAULT_PORTS.map(|port| match host.parse() {
+                Ok(address) => SocketAddr::new(address, port).to_string(),
+                Err(_) => format!("{host}:{port}"),
+            });
+            ShardNode {
+                id,
+                name,
+                peer,
+                client,
+                http,
+            }
+        });
+        // A node cannot listen on a name, so it learns that from its member list.
+        let named = node
+            .as_ref()
+            .filter(|node| node.peer.parse::<SocketAddr>().is_err());
+        let flag = match (named, other_shard) {
+            (None, other) => other.map(|other| format!("--join {other}")),
+            (Some(ShardNode { name, peer, .. }), None) => {
+                let own = for_shell(format!("id={id},name={name},peer={peer}"));
+                Some(format!("--member {own}"))
+            }
+            (Some(ShardNode { name, peer, .. }), Some(other)) => {
+                let peers = for_shell(format!("{other},{name}={peer}"));
+                Some(format!("--join {peers}"))
+            }
+        };
+        let [directory, certs] = [&self.dir, &self.certs].map(|path| path.to_string_lossy());
+        start_command(&directory, &certs, node.as_ref(), flag.as_slice())
+    }
 }
 
 pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
@@ -86,26 +133,34 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Ex
         let time = time_text(time_ms);
         terminal::message(format!("restored up to revision {revision} of {time}"));
     }
-    let (owner, join) = match args.role() {
-        RestoreAs::Cluster => ("the new cluster".to_owned(), ""),
-        RestoreAs::NewShard(FIRST_SHARD) => ("shard 0 of the new cluster".to_owned(), ""),
+    let (owner, peer) = match args.role() {
+        RestoreAs::Cluster => ("the new cluster".to_owned(), None),
+        RestoreAs::NewShard(FIRST_SHARD) => ("shard 0 of the new cluster".to_owned(), None),
         RestoreAs::NewShard(shard) => (
             format!("shard {shard} of the new cluster"),
-            " --join PEER_OF_SHARD_0",
+            Some("PEER_OF_SHARD_0"),
         ),
         RestoreAs::LostShard(shard, _) => (
             format!("shard {shard} of cluster"),
-            " --join PEER_OF_ANOTHER_SHARD",
+            Some("PEER_OF_ANOTHER_SHARD"),
         ),
     };
+    let replacement = peer.map_or_default(|peer| {
+        format!(
+            "replace {peer} by that address
+"
+        )
+    });
     let text = format!(
-        "node {} of {owner} {} goes on after revision {}; start it with `kelp start --dir {} \
-         --certs {}{join}`; --client, --peer and --http say where others reach it\n",
+        "node {} of {owner} {} goes on after revision {}; start it:
+  {}
+{replacement}\
+         a backup has no options: add those of the old nodes, such as --resp and --backup-to
+",
         restored.node,
         restored.cluster,
         restored.revision,
-        for_shell(args.dir.display()),
-        for_shell(args.certs.display())
+        args.start_command(restored.node.get(), peer),
     );
     terminal::data(text.as_bytes())?;
     Ok(Exit::Done)

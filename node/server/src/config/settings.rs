@@ -132,7 +132,7 @@ pub struct StartSettings {
     pub backups: Option<BackupSettings>,
     /// What is accepted, but probably not meant as it is taken.
     pub warnings: Vec<String>,
-    /// The names and texts of the options that the new nodes of a split should have too.
+    /// The names and texts of the options that new nodes should have too.
     #[doc(hidden)]
     pub inherited: Vec<(String, String)>,
 }

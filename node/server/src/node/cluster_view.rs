@@ -15,7 +15,7 @@ use crate::access::Access;
 use crate::base::lock::lock;
 use crate::observe::status_report::{
     FullStatus, ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
-    ReportedTransfer, StatusReport,
+    ReportedSetup, ReportedTransfer, StatusReport,
 };
 use crate::peer::heartbeat::{Heartbeats, Lost, PeerLiveness};
 use crate::peer::{PeerBook, PeerHealth, PeerLinks};
@@ -124,7 +124,10 @@ impl ClusterView for NodeView {
         let rejoining = self.replica.shards.rejoin_progress();
         let rejoining =
             rejoining.map(|cause| format!("serves no slot until its shard has rejoined: {cause}"));
+        let host = &self.replica.shards.host;
+        let setup = ReportedSetup::new(&host.inherited, &host.ports, &self.material.summary());
         FullStatus {
+            setup: Some(setup),
             held_at: (offered < raft.known_features().newest).then_some(offered),
             report,
             access,

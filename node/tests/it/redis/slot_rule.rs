@@ -162,10 +162,20 @@ fn a_check_refuses_nothing_and_counts_each_violation_of_all_nodes_once() {
         ]
     );
     assert_eq!(findings[0]["example"], A_AND_B);
+
+    for part in ["mset", "another database", "kelp shard enable --force"] {
+        kelp.check("shard enable", 5, part);
+    }
+    assert_eq!(shard(&cluster, "status"), "the slot rule is disabled\n");
+    for command in ["enable --force", "enable", "disable"] {
+        shard(&cluster, command);
+    }
     assert_eq!(
         shard(&cluster, "check 1s"),
         "no request broke the slot rule\n"
     );
+    assert_eq!(shard(&cluster, "enable"), "the slot rule is enabled\n");
+    kelp.check("redis SCAN 0", 2, "`kelp scan --limit 10`");
     kelp.check("shard check 33d", 2, "32 days");
 }
 

@@ -3,7 +3,7 @@
 use comfy_table::{Table, presets};
 use futures_util::future::join_all;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_server::observe::cluster_view::{Answer, states};
+use kelp_server::observe::cluster_view::{Answer, ClusterView, states};
 use kelp_server::observe::status_report::StatusReport;
 use serde::Serialize;
 use serde_json::json;
@@ -19,6 +19,9 @@ struct MemberList {
     members: Vec<ListedMember>,
     since: Option<u64>,
     changing: bool,
+    /// The nodes whose view this is, if the others may have a newer one.
+    #[serde(skip)]
+    viewers: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -104,10 +107,18 @@ impl MemberList {
             members: members.collect(),
             since: report.members_since,
             changing: report.members_changing,
+            viewers: ClusterView::new(report.cluster_id, &answers).viewers(),
         }
     }
 
     fn table(&self) -> String {
+        let note = self.viewers.as_ref().map_or_default(|viewers| {
+            format!("as seen from {viewers}; the others are down, or cut off from here\n")
+        });
+        self.rows() + &note
+    }
+
+    fn rows(&self) -> String {
         let mut table = Table::new();
         let header = ["NODE", "NAME", "ROLE", "STATE", "PEER", "CLIENT"];
         table.load_style(presets::NOTHING).set_header(header);

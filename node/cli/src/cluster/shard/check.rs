@@ -13,6 +13,7 @@ use kelp_server::ports::administration::{
 use serde::Serialize;
 use tokio::time::sleep;
 
+use super::enable::WAY_OUT;
 use super::{ORDER_ADVICE, ask};
 use crate::base::connection::Target;
 use crate::base::output::{print, printable, table};
@@ -156,8 +157,11 @@ impl Collected {
 }
 
 impl Summary {
-    /// Names what keeps the rule, but gets slower with shards.
+    /// Names the way out of violations, and what keeps the rule but gets slower with shards.
     fn warn(&self) {
+        if !self.findings.is_empty() {
+            terminal::message(format!("before `kelp shard enable`, {WAY_OUT}"));
+        }
         let count = self.waiting_pipelines;
         terminal::message(format!("pipelines that would wait with shards: {count}"));
         terminal::message(ORDER_ADVICE);

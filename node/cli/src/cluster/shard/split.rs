@@ -1,6 +1,5 @@
 //! `kelp shard split`: plans a split, says how to start its nodes, and waits for its decision.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -14,14 +13,15 @@ use kelp_server::ports::members::RequestedMember;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::options::Inherited;
 use super::preview::Preview;
 use super::routing::join_peers;
 use super::{ORDER_ADVICE, POLL_INTERVAL, query, request};
 use crate::base::connection::Target;
 use crate::base::output::{print, printable};
 use crate::base::{ClientArgs, Context};
-use crate::cluster::member::{not_understood, parse_member, start_steps};
+use crate::cluster::member::{not_understood, parse_member};
+use crate::cluster::new_node::{Steps, Template};
+use crate::cluster::status::query_shard_for;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -65,10 +65,11 @@ pub(crate) struct Plan {
     copy_seconds: Option<u64>,
     /// What moves; null if the parent has not answered.
     preview: Option<Preview>,
-    /// The further flags of `kelp start`, by node id.
-    options: BTreeMap<u16, Vec<String>>,
-    /// What the operator must add to them.
-    notes: Vec<String>,
+    #[serde(flatten)]
+    steps: Steps,
+    /// The members of the parent.
+    #[serde(skip)]
+    parent_nodes: Vec<ShardNode>,
     /// The members of all shards.
     #[serde(skip)]
     members: Vec<ShardNode>,
@@ -95,7 +96,7 @@ pub(super) fn run(args: SplitArgs, context: Context<'_>) -> Result<Exit, Failure
         if let Ok(report) = request(&target, SplitRequest::List).await {
             plan.estimate(&report);
         }
-        plan.inherit_options(&target).await;
+        plan.add_steps(&target).await;
         let warning = match &preview {
             Ok(preview) => preview.warning.clone(),
             Err(failure) => Some(format!("it is not known what moves: {}", failure.message)),
@@ -173,6 +174,7 @@ impl Plan {
             nodes: split.nodes,
             join: join_peers(&report.shards, shard),
             version: report.version,
+            parent_nodes: parent.nodes.clone(),
             members: report
                 .shards
                 .iter()
@@ -230,25 +232,10 @@ impl Plan {
         }
     }
 
-    async fn inherit_options(&mut self, target: &Target) {
-        let options = query::<Vec<_>>(target, ShardQuery::Options { shard: self.shard });
-        match options.await {
-            Ok(options) => {
-                let nodes = [&self.members[..], &self.nodes].concat();
-                let mut inherited = Inherited::new(&options, &nodes);
-                self.options = self
-                    .nodes
-                    .iter()
-                    .map(|node| (node.id, inherited.flags_of(node)))
-                    .collect();
-                self.notes = inherited.notes();
-            }
-            Err(failure) => self.notes.push(format!(
-                "give each node the other options of the shard too, such as --resp, --resp-cluster \
-                 and --backup-to; they are not known here: {}",
-                failure.message
-            )),
-        }
+    async fn add_steps(&mut self, target: &Target) {
+        let answers = async { Ok(query_shard_for(target, &self.parent_nodes, &[]).await?.1) };
+        let (template, _) = Template::query(target, self.shard, answers).await;
+        self.steps = template.steps(&self.nodes, &self.members, &self.join);
     }
 
     fn text(&self) -> String {
@@ -267,27 +254,7 @@ impl Plan {
             let (bytes, time) = (HumanBytes(bytes), HumanDuration(Duration::from_secs(seconds)));
             format!("each new node copies {bytes} of tables: about {time} at this snapshot_rate\n")
         }));
-        parts.extend(self.nodes.iter().map(|node| {
-            let ShardNode {
-                id,
-                name,
-                peer,
-                client,
-                http,
-            } = node.clone();
-            start_steps(
-                id,
-                &RequestedMember {
-                    name,
-                    peer,
-                    client,
-                    http,
-                },
-                &self.join,
-                self.options.get(&id).map_or(&[], Vec::as_slice),
-            )
-        }));
-        parts.extend(self.notes.iter().map(|note| printable(note) + "\n"));
+        parts.push(self.steps.text());
         parts.push(format!(
             "{ORDER_ADVICE}\n\
              `kelp shard list` shows the progress, and `kelp shard cancel {shard}` aborts the split\n\

@@ -97,6 +97,16 @@ impl ShardStatus {
                 None => format!("node {} is {state}", answer.member.id),
             })
             .collect();
+        if let Some(viewers) = view.viewers() {
+            problems = vec![format!(
+                "as seen from {viewers}; the others are down, or cut off from here"
+            )];
+        }
+        problems.extend(view.differing().map(|node| {
+            format!(
+                "node {node} differs from other voters (`kelp status --shard {shard}` says how)"
+            )
+        }));
         if problems.is_empty() && view.health() != Health::Healthy {
             problems.push(format!("see `kelp status --shard {shard}`"));
         }

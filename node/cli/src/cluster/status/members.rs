@@ -79,7 +79,18 @@ pub(crate) async fn query_members_for(
     };
     let report = best.status.report.clone();
     let answers = query_each(target, timeouts, &contacts, &report, reports).await?;
-    Ok((report, answers))
+    // An endpoint that is cut off has missed the changes of the members since.
+    let voters = answers.iter().filter(|answer| answer.member.voter);
+    let newest = voters
+        .filter_map(|answer| answer.report.as_ref())
+        .max_by_key(|newer| newer.members_since)
+        .filter(|newer| newer.members_since > report.members_since)
+        .filter(|_| report.hears_leader == Some(false));
+    let Some(newest) = newest else {
+        return Ok((report, answers));
+    };
+    let answers = query_each(target, Timeouts::of(target), &contacts, newest, reports).await?;
+    Ok((newest.clone(), answers))
 }
 
 /// Like `query_members_for`, for the shard of `nodes`. Endpoints of other shards pass queries on.

@@ -7,6 +7,7 @@ use kelp_server::ports::members::RequestedMember;
 
 use super::{NodeArgs, Pod, Waiting};
 use crate::cluster::member::parse_member;
+use crate::cluster::shard::enable::refuse_after_violations;
 use crate::cluster::shard::routing::Routing;
 use crate::cluster::shard::split::Plan;
 use crate::cluster::shard::{ask, request};
@@ -65,6 +66,7 @@ impl Child {
             Stage::Planned => split.map_or_default(|split| split.progress.clone()),
             Stage::Absent => {
                 if !ask(target, ShardRequest::Status).await?.enabled {
+                    refuse_after_violations(target).await?;
                     ask(target, ShardRequest::Enable).await?;
                 }
                 let numbers = Some((number, u16::from(self.number) * IDS_PER_SHARD + 1));

@@ -26,6 +26,7 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
             redis_port: None,
             held_at: None,
             backups: None,
+            setup: None,
             report: up(node, Some(1)).report.unwrap(),
             access: None,
             version: None,

@@ -30,6 +30,9 @@ pub struct SlotRuleReport {
     pub nodes: Vec<NodeFindings>,
     /// The members that do not answer, or have not applied the last change.
     pub missing: Vec<u16>,
+    /// The violations of the last check that the members remember. `None` before release 0.5.0.
+    #[serde(default)]
+    pub violations: Option<u64>,
 }
 
 /// What one member has seen of the last check since it started.
@@ -72,7 +75,7 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
         enabled: rule.is_enforced,
         check: rule.check.get(),
         nodes: vec![own_findings(&service.shards)],
-        missing: Vec::new(),
+        ..SlotRuleReport::default()
     };
     // Without a change there is nothing to wait for, and members may be of an older release.
     let members = raft.status().members.into_keys();
@@ -89,6 +92,11 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
             Err(_) => report.missing.push(node.get()),
         }
     }
+    let counts = report.nodes.iter().flat_map(|node| {
+        let listed = node.findings.iter().map(|finding| finding.count);
+        listed.chain([node.unlisted])
+    });
+    report.violations = Some(counts.fold(0, u64::saturating_add));
     report
 }
 
