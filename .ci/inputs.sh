@@ -25,6 +25,7 @@ declare -rA stage_inputs=(
     ['kelp-commands']="raft/redis/src/own* raft/state/src/changes* $server/ports/redis_port* docs/redis/kelp-commands.md $checks/kelp-commands client/python client/js .ci/linters/package.json $starters"
     ['sentinel-clients']="$server/ports/redis_port/node/sentinel* $server/ports/redis_port/session/sentinel_mode.rs $server/ports/redis_port/outage.rs $server/ports/redis_port/node/cluster* $server/replica/leadership.rs raft/src/network* $checks/client-failover $checks/clients/tests/failover* $starters"
     ['backups']="node/backup node/transfer node/cli/src/transfer* node/cli/src/host/restore* raft/redis/src/rdb* raft/state/src/lineage* raft/src/replica* storage/src/database/backup* $server/replica/backups* $server/ports/services/backup* $checks/backups $checks/support/rdb_boundaries.py $checks/support/resp.py $starters"
+    ['day-two']="node/cli/src/cluster* node/cli/src/host/restore* node/cli/src/transfer* node/admin $server/config* $server/replica/backups* $server/ports/services/shards* docs/operations/production.md $checks/day-two $checks/support/resp.py $starters"
     ['helm-templates']="deploy/helm deploy/prometheus/rules deploy/grafana/dashboards $checks/helm"
     ['engine-instructions']="storage cluster-tests/tools $checks/engine-instructions"
     ['chaos']="storage raft/src raft/state $server/replica* $server/node* node/verify node/workloads/src/bulk* node/cli/src/verify* scripts/chaos"

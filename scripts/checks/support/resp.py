@@ -2,6 +2,7 @@
 
 import contextlib
 import socket
+import ssl
 from collections.abc import Sequence
 from typing import Any
 
@@ -16,11 +17,14 @@ class ErrorReply(Exception):
 class Connection(contextlib.ExitStack):
     """A reply is bytes, an integer, None or a list of replies."""
 
-    def __init__(self, address: str, seconds_max: float = 60) -> None:
+    def __init__(self, address: str, seconds_max: float = 60, tls: tuple[ssl.SSLContext, str] | None = None) -> None:
+        """`tls` has the name that the server's certificate must have."""
         super().__init__()
         host, _, port = address.rpartition(":")
         self.socket = self.enter_context(socket.create_connection((host, int(port)), seconds_max))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = self.enter_context(tls[0].wrap_socket(self.socket, server_hostname=tls[1]))
         self.replies = self.enter_context(self.socket.makefile("rb"))
 
     def call(self, *words: Word) -> Any:
