@@ -178,7 +178,6 @@ async fn renew(api: &Api, collected: &mut Collected) {
     });
     let heard = join_all(asked).await;
     collected.renew(cluster_id, began_ms, heard);
-    collected.add_events(history.local_events());
 }
 
 /// A member of an older version has only its status.

@@ -13,6 +13,7 @@ mod report;
 mod ring;
 mod sampler;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use super::Observer;
 use super::status_report::FullStatus;
 use crate::base::lock::lock;
 use crate::replica::Replica;
-use events::{EventLog, Facts};
+use events::{CONFIRMATION_MS, EventLog, Facts};
 use sampler::Reading;
 
 pub use events::{EVENT_COUNT_MAX, Event};
@@ -30,6 +31,9 @@ pub use sampler::SERIES;
 
 /// A sample is taken this long after the full second, so that a timer's rounding cannot repeat one.
 const SAMPLE_DELAY_MS: u64 = 5;
+
+/// The sampler runs each second, so the process was paused if it has not for this long.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
 
 /// The samples and events of this node.
 pub struct History {
@@ -52,16 +56,24 @@ impl History {
         let sources = &self.observer.inner.sources;
         let mut changes = replica.raft.status_watch();
         let mut last: Option<Reading> = None;
+        let mut began = sources.now();
         loop {
-            let began = sources.now();
+            let began_before = std::mem::replace(&mut began, sources.now());
             let reading = Reading::of(&self.observer);
+            if began.saturating_duration_since(began_before) >= PAUSE_MIN {
+                lock(&self.events).note_pause(reading.wall_ms);
+            }
             let facts = Facts::of(
                 &reading,
                 sources.quarantined(),
+                foreign_nodes(&replica),
                 replica.leadership.is_lost(),
             );
             lock(&self.events).observe(facts, reading.wall_ms);
-            let pause = Duration::from_millis(1_000 - reading.wall_ms % 1_000 + SAMPLE_DELAY_MS);
+            let mut pause_ms = 1_000 - reading.wall_ms % 1_000 + SAMPLE_DELAY_MS;
+            if lock(&self.events).has_suspicion(reading.wall_ms) {
+                pause_ms = pause_ms.min(CONFIRMATION_MS + SAMPLE_DELAY_MS);
+            }
             match &last {
                 Some(last) if last.second() == reading.second() => {}
                 Some(before) => {
@@ -75,7 +87,7 @@ impl History {
             tokio::select! {
                 biased;
                 result = changes.changed() => if result.is_err() { return },
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(Duration::from_millis(pause_ms)) => {}
             }
         }
     }
@@ -102,12 +114,25 @@ impl History {
             status,
             disk,
             samples,
-            events: lock(&self.events).shared_after(after),
+            events: lock(&self.events).after(after),
         }
     }
+}
 
-    /// The events that are this node's opinion, such as a silent peer. No report has them.
-    pub fn local_events(&self) -> Vec<Event> {
-        lock(&self.events).local()
+/// The nodes that the map assigns to another shard, also to one that is only planned.
+fn foreign_nodes(replica: &Replica) -> BTreeSet<u16> {
+    let (own, state) = (replica.raft.group(), replica.shards.state());
+    let mut foreign = BTreeSet::new();
+    for (group, shard) in &state.map.shards {
+        let planned = shard
+            .split
+            .iter()
+            .map(|split| (&split.child, &split.members));
+        for (group, members) in planned.chain([(group, &shard.members)]) {
+            if *group != own {
+                foreign.extend(members.keys().map(|node| node.get()));
+            }
+        }
     }
+    foreign
 }

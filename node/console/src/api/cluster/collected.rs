@@ -16,6 +16,9 @@ const OVERLAP_SECONDS: u64 = 3;
 /// A smaller difference of two clocks is left alone; the message itself may have taken that long.
 const CLOCK_DIFFERENCE_MIN_MS: u64 = 1_500;
 
+/// Members notice the same thing within this time of each other, as each checks once a second.
+const SAME_EVENT_MS: u64 = 2_000;
+
 /// A member's answer.
 pub(super) enum MemberAnswer {
     Recent(Box<RecentReport>),
@@ -87,12 +90,20 @@ impl Collected {
     }
 
     /// Adds events. Of those with one id, the earliest is kept: a node that was down learns late.
-    pub(super) fn add_events(&mut self, events: impl IntoIterator<Item = Event>) {
+    /// So is the earliest report of what several members have noticed.
+    fn add_events(&mut self, events: impl IntoIterator<Item = Event>) {
         self.events.extend(events);
         let all = &mut self.events;
         all.sort_by(|one, other| (&one.id, one.at_ms).cmp(&(&other.id, other.at_ms)));
         all.dedup_by(|later, earlier| later.id == earlier.id);
         all.sort_by_key(|event| event.at_ms);
+        let mut newest: BTreeMap<u16, (u64, String)> = BTreeMap::new();
+        all.retain(|event| {
+            let before = newest.insert(event.node, (event.at_ms, event.text.clone()));
+            before.is_none_or(|(at_ms, text)| {
+                text != event.text || event.at_ms - at_ms > SAME_EVENT_MS
+            })
+        });
         all.drain(..all.len().saturating_sub(EVENT_COUNT_MAX));
     }
 

@@ -165,6 +165,27 @@ fn a_member_keeps_its_samples_while_it_is_away_and_brings_the_missed_ones() {
 }
 
 #[test]
+fn what_several_members_notice_is_one_event() {
+    let noticed = |node: u16, at_ms: &[u64]| {
+        let event = |at_ms: &u64| Event {
+            id: format!("down-3-{at_ms}-{node}"),
+            at_ms: *at_ms,
+            kind: "down".to_owned(),
+            node: 3,
+            text: "node 3 does not answer".to_owned(),
+        };
+        let mut report = report(node, NOW, &[]);
+        report.events = at_ms.iter().map(event).collect();
+        MemberAnswer::Recent(Box::new(report))
+    };
+    let mut collected = Collected::default();
+    let answers = vec![noticed(1, &[1_050, 9_000]), noticed(2, &[1_000])];
+    renew(&mut collected, NOW, answers);
+    let times: Vec<_> = collected.events.iter().map(|event| event.at_ms).collect();
+    assert_eq!(times, [1_000, 9_000]);
+}
+
+#[test]
 fn extreme_reports_cause_no_panic() {
     for (now_ms, start) in [
         (0, u64::MAX),
