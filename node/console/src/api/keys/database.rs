@@ -103,16 +103,29 @@ pub(super) fn malformed(executed: Executed) -> ClientError {
     }
 }
 
+/// A reason without the code of the status that it begins with.
+fn plain(reason: &str) -> &str {
+    let is_code = |word| Status::ALL.iter().any(|status| status.name() == word);
+    match reason.split_once(": ") {
+        Some((code, rest)) if is_code(code) => rest,
+        _ => reason,
+    }
+}
+
 impl From<ClientError> for ApiError {
     fn from(error: ClientError) -> Self {
         let (status, message) = match &error {
             ClientError::Invalid(fault) => (fault.status(), fault.to_string()),
             ClientError::Refused { status, message } => (*status, message.clone()),
-            ClientError::Unavailable { reason, .. } => return Self::unavailable(reason),
+            ClientError::Unavailable { reason, .. } => return Self::unavailable(plain(reason)),
             _ => {
+                let message = match &error {
+                    ClientError::OutcomeUnknown { reason } => plain(reason).to_owned(),
+                    other => other.to_string(),
+                };
                 return Self {
                     executed: error.executed(),
-                    ..Self::new(StatusCode::GATEWAY_TIMEOUT, "no_answer", error.to_string())
+                    ..Self::new(StatusCode::GATEWAY_TIMEOUT, "no_answer", message)
                 };
             }
         };

@@ -103,14 +103,15 @@ impl Listing {
                     if record.key < start {
                         continue;
                     }
-                    if page.is_full() {
+                    is_in_folder = false;
+                    // A full page reads on to the next match, so that no empty page follows it.
+                    let (kind, is_spent) = (record.content.type_name(), page.is_spent());
+                    if !is_spent && !self.matches(&record.key, kind, &mut page.steps)? {
+                        page.skipped += 1;
+                    } else if is_spent || page.is_full() {
                         let rest = record.key.strip_prefix(&*self.prefix);
                         page.cursor = rest.map(|rest| URL_SAFE_NO_PAD.encode(rest));
                         return Ok(page);
-                    }
-                    is_in_folder = false;
-                    if !self.matches(&record.key, record.content.type_name(), &mut page.steps)? {
-                        page.skipped += 1;
                     } else if let Some((folder, next)) = self.folder_of(&record.key) {
                         page.key_bytes += folder.len();
                         page.folders.push(Folder {
@@ -175,7 +176,10 @@ impl Page {
     fn is_full(&self) -> bool {
         self.keys.len() + self.folders.len() >= ENTRIES_MAX
             || self.key_bytes >= KEY_BYTES_MAX as usize
-            || self.skipped >= SKIPPED_MAX
-            || self.steps >= PATTERN_STEPS_MAX
+    }
+
+    /// Whether the search has done the work of one request.
+    fn is_spent(&self) -> bool {
+        self.skipped >= SKIPPED_MAX || self.steps >= PATTERN_STEPS_MAX
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Rows {
 
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Cell {
+pub(super) enum Cell {
     Whole(JsonBytes),
     Cut { start: JsonBytes, bytes: usize },
 }
@@ -237,7 +237,7 @@ fn texts(reply: &Reply) -> Option<Vec<Bytes>> {
 }
 
 impl Cell {
-    fn of(bytes: &[u8]) -> Self {
+    pub(super) fn of(bytes: &[u8]) -> Self {
         if bytes.len() <= CELL_BYTES_MAX {
             return Self::Whole(JsonBytes::of(bytes));
         }

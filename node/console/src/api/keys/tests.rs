@@ -19,6 +19,19 @@ fn a_revision_above_53_bits_keeps_its_digits() {
 }
 
 #[test]
+fn a_message_has_no_code() {
+    let unavailable = ClientError::Unavailable {
+        attempts: 2,
+        reached: true,
+        reason: "no_leader: no leader: try again".to_owned(),
+    };
+    assert_eq!(ApiError::from(unavailable).message, "no leader: try again");
+    let reason = "outcome_unknown: the leader changed".to_owned();
+    let unknown = ApiError::from(ClientError::OutcomeUnknown { reason });
+    assert_eq!(unknown.message, "the leader changed");
+}
+
+#[test]
 fn an_error_says_whether_the_change_was_executed() {
     let text = || "why".to_owned();
     let unavailable = ClientError::Unavailable {

@@ -211,6 +211,40 @@ fn the_answers_about_items_and_commands_are_those_of_the_golden_file() {
 }
 
 #[test]
+fn an_item_is_changed_while_the_rest_of_its_key_changes() {
+    let site = Site::without_users();
+    site.redis(["HSET h a 1", "RPUSH l 1", "SADD s 1", "ZADD z 1 a"]);
+    let patch = |key: &str, body: Value| site.api(&format!("PATCH key?key={key}"), &body);
+    for (key, kind, name, stored) in [
+        ("h", "hash", "a", json!("2")),
+        ("l", "list", "0", json!("2")),
+        ("s", "set", "1", Value::Null),
+        ("z", "zset", "a", json!("2")),
+    ] {
+        let set = |new: &str| json!({"type": kind, "action": "set", "item": [name, new], "revision": "1", "previous": "1"});
+        assert_eq!(patch(key, set("2")).outcome(), "200", "{kind}");
+        let refused = patch(key, set("3"));
+        assert_eq!(refused.outcome(), "409 conflict", "{kind}");
+        assert_eq!(refused.json().get("stored"), Some(&stored), "{kind}");
+        let other_type = patch(if key == "h" { "l" } else { "h" }, set("3"));
+        assert_eq!(other_type.outcome(), "409 conflict", "{kind}");
+    }
+    for (action, condition, ttl_ms, outcome) in [
+        ("add", "present", None, "409 conflict"),
+        ("add", "absent", Some(u64::MAX), "400 bad_request"),
+        ("add", "absent", Some(7_200_000), "200"),
+        ("add", "present", Some(1), "400 bad_request"),
+        ("add", "present", None, "200"),
+        ("remove", "present", None, "400 bad_request"),
+    ] {
+        let body = json!({"type": "list", "action": action, "item": ["0"], condition: true, "ttl_ms": ttl_ms});
+        assert_eq!(patch("new", body.clone()).outcome(), outcome, "{body}");
+    }
+    let new = site.read("key?key=new");
+    assert!(new["length"] == 2 && new["ttl_ms"].is_u64(), "{new}");
+}
+
+#[test]
 fn the_next_page_of_a_changed_list_or_sorted_set_is_refused() {
     let site = Site::without_users();
     for (key, add, pop) in [("l", "RPUSH l", "LPOP l"), ("z", "ZADD z 0", "ZPOPMIN z")] {
