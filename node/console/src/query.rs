@@ -32,7 +32,7 @@ impl Query {
     }
 
     /// Takes a parameter that is a number or a text.
-    pub(crate) fn parsed<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, ApiError> {
+    pub fn parsed<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, ApiError> {
         let Some(bytes) = self.bytes(name) else {
             return Ok(None);
         };

@@ -54,13 +54,18 @@ pub(super) async fn add_to_shard(
     Ok(node)
 }
 
+/// The most nodes that the cluster may have.
+pub(super) fn nodes_max(layout: &Layout) -> Result<u16, Failure> {
+    Ok(DevShards::read(layout)?.map_or(NODES_MAX, |_| SHARDED_NODES_MAX))
+}
+
 /// Adds a member, and writes all that the supervisor needs to adopt it.
 pub(crate) async fn prepare_node(
     layout: &Layout,
     cluster: &ClusterFile,
     choice: ShardChoice,
 ) -> Result<ClusterNode, Failure> {
-    let nodes_max = DevShards::read(layout)?.map_or(NODES_MAX, |_| SHARDED_NODES_MAX);
+    let nodes_max = nodes_max(layout)?;
     if cluster.nodes.len() >= usize::from(nodes_max) {
         let message = format!("the cluster has {nodes_max} nodes, the most on one machine");
         return Err(Failure::refused(message));

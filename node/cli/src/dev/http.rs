@@ -30,17 +30,19 @@ use kelp_command::{Failure, terminal};
 use kelp_console::guard::{Guarded, Site};
 use kelp_console::{ApiError, console_file, guard, json_response, wrong_method};
 use kelp_server::base::accept::AcceptLoop;
+use kelp_server::ports::administration::ShardsReport;
 use kelp_server::ports::http::connections;
 use serde_json::{Map, Value, json};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 use super::cluster::{NODES_MAX, rng};
 use super::control::Order;
-use super::growth::add_node;
+use super::growth::{add_to_shard, nodes_max};
 use super::layout::Layout;
 use super::overview::Overview;
 use super::supervisor::ConsoleOrder;
-use super::test_writes::{TestWrites, conflict};
+use super::test_writes::{CounterKey, TestWrites, conflict};
+use crate::cluster::shard::routing::ShardChoice;
 
 /// A browser opens six.
 const CONNECTIONS_MAX: usize = 64;
@@ -64,6 +66,7 @@ pub(crate) struct ConsolePort {
 
 struct Server {
     layout: Layout,
+    nodes_max: u16,
     overview: Arc<Overview>,
     orders: mpsc::Sender<ConsoleOrder>,
     nodes: Arc<Forwarder>,
@@ -98,6 +101,7 @@ impl ConsolePort {
         let nodes = Arc::new(Forwarder::new(Arc::clone(overview)));
         let server = Arc::new(Server {
             layout: layout.clone(),
+            nodes_max: nodes_max(layout)?,
             overview: Arc::clone(overview),
             orders,
             callers: Callers::new(Arc::clone(&nodes), address.port(), rng()?),
@@ -167,17 +171,27 @@ impl Server {
             if method != allowed {
                 return Ok(wrong_method([&allowed]));
             }
-            request.query()?.finish()?;
-            self.control(route, &identity).await?;
+            let mut query = request.query()?;
+            let shard = match route {
+                Route::Add | Route::StartWrites => query.parsed("shard")?,
+                _ => None,
+            };
+            query.finish()?;
+            self.control(route, shard, &identity).await?;
             return Ok(json_response(&self.state()));
         }
         let target = request.head.uri.path_and_query();
-        let forwarded = NodeRequest {
+        let mut forwarded = NodeRequest {
             method,
             target: target.map_or_default(ToString::to_string),
             authorization: identity.authorization.clone(),
             body: request.body.clone(),
         };
+        // Otherwise the shard would be that of the node that happens to answer.
+        if path == "cluster" && request.query()?.parsed::<u32>("shard")?.is_none() {
+            let separator = request.head.uri.query().map_or('?', |_| '&');
+            forwarded.target = format!("{}{separator}shard=0", forwarded.target);
+        }
         match (&forwarded.method, path) {
             (&Method::POST, "login") => self.callers.log_in(&request).await,
             (&Method::POST, "logout") => Ok(self.callers.log_out(&identity)),
@@ -211,7 +225,12 @@ impl Server {
         }
     }
 
-    async fn control(&self, route: Route, identity: &Identity) -> Result<(), ApiError> {
+    async fn control(
+        &self,
+        route: Route,
+        shard: Option<u32>,
+        identity: &Identity,
+    ) -> Result<(), ApiError> {
         // Without a node to ask, only what does no harm is allowed by an earlier answer.
         let (right, is_harmless) = match route {
             Route::State => (Right::Status, true),
@@ -223,11 +242,35 @@ impl Server {
         self.callers.check(identity, right, is_harmless).await?;
         match route {
             Route::State => Ok(()),
-            Route::Add => self.add().await,
+            Route::Add => self.add(shard.unwrap_or(0)).await,
             Route::Node(order, node) => self.order(order, node).await,
-            Route::StartWrites => self.test_writes.start(identity.login()).await,
+            Route::StartWrites => {
+                let counter = self.counter_key(shard, identity).await?;
+                self.test_writes.start(counter, identity.login()).await
+            }
             Route::StopWrites => self.test_writes.stop().await,
         }
+    }
+
+    async fn counter_key(
+        &self,
+        shard: Option<u32>,
+        identity: &Identity,
+    ) -> Result<CounterKey, ApiError> {
+        let Some(number) = shard else {
+            return Ok(CounterKey::default());
+        };
+        let request = NodeRequest {
+            authorization: identity.authorization.clone(),
+            ..NodeRequest::get("/api/v1/shards")
+        };
+        let fields = self.nodes.send(&request).await?.fields()?;
+        let map: ShardsReport = serde_json::from_value(fields.into()).map_err(|error| {
+            ApiError::unavailable(format!("the list of shards is not understood: {error}"))
+        })?;
+        let shard = map.shards.iter().find(|shard| shard.shard == number);
+        let counter = shard.and_then(CounterKey::of);
+        counter.ok_or_else(|| conflict(&format!("there is no shard {number}")))
     }
 
     async fn order(&self, order: Order, node: u16) -> Result<(), ApiError> {
@@ -243,17 +286,19 @@ impl Server {
         outcome.map_err(|message| conflict(&message))
     }
 
-    async fn add(&self) -> Result<(), ApiError> {
+    async fn add(&self, shard: u32) -> Result<(), ApiError> {
         let adding = Arc::clone(&self.adding).try_lock_owned();
         let adding = adding.map_err(|_| ApiError::busy("another node is being added"))?;
         if !self.can_add() {
+            let nodes_max = self.nodes_max;
             return Err(conflict(&format!(
-                "the cluster has {NODES_MAX} or more nodes"
+                "the cluster has {nodes_max} or more nodes"
             )));
         }
         let directory = self.layout.root().to_owned();
+        let choice = ShardChoice { shard: Some(shard) };
         // A closed tab must not leave a member without its process.
-        let added = tokio::spawn(async move { (add_node(&directory).await, adding).0 });
+        let added = tokio::spawn(async move { (add_to_shard(&directory, choice).await, adding).0 });
         match added.await.map_err(|_| in_doubt("`kelp dev` ends"))? {
             Ok(_) => Ok(()),
             // The member may exist although a later step has failed.
@@ -262,7 +307,7 @@ impl Server {
     }
 
     fn can_add(&self) -> bool {
-        self.overview.nodes().len() < usize::from(NODES_MAX)
+        self.overview.nodes().len() < usize::from(self.nodes_max)
     }
 
     fn state(&self) -> Value {

@@ -31,6 +31,8 @@ pub(crate) struct NodeView {
     pub(crate) actions: Vec<&'static str>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) cut_off: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<String>,
     #[serde(skip)]
     pub(crate) client: String,
     #[serde(skip)]
@@ -76,7 +78,8 @@ impl Overview {
             events.pop_front();
         }
         events.push_back(DevEvent {
-            id: format!("dev-{count}"),
+            // A page may outlive this process, and the next one counts from 1 again.
+            id: format!("dev-{}-{count}", at.get()),
             at_ms: at.get(),
             kind: "dev",
             node,
@@ -101,6 +104,7 @@ impl NodeView {
             pid: process.pid(),
             actions: orders.map(Order::word).collect(),
             cut_off: false,
+            failure: None,
             client: node.client.clone(),
             http: node.http.clone(),
         }
@@ -119,7 +123,7 @@ mod tests {
         }
         let events = overview.events();
         assert_eq!(events.len(), EVENTS_MAX);
-        assert_eq!(events[0].id, "dev-2");
+        assert_eq!(events[0].id, format!("dev-{}-2", events[0].at_ms));
         assert_eq!(events[0].text, "node 2 was killed");
     }
 }

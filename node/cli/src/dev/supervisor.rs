@@ -51,6 +51,8 @@ struct Supervised {
     /// When to start it again.
     restart_at: Option<Instant>,
     restart_delay: Duration,
+    /// The last line of its log, if it has failed by itself since its start.
+    failure: Option<String>,
 }
 
 /// Starts, monitors and stops the nodes of one cluster.
@@ -254,6 +256,7 @@ impl Supervisor {
         let nodes = self.cluster.nodes.iter().zip(&self.nodes);
         let views = nodes.map(|(node, own)| NodeView {
             cut_off: self.faults.isolated.contains(&node.id),
+            failure: own.failure.clone(),
             ..NodeView::new(node, &own.process)
         });
         self.overview.set_nodes(views.collect());
@@ -307,7 +310,7 @@ impl Supervisor {
             let id = node.process.id;
             // A node that fails by itself logs the cause last.
             let has_failed = status.code().is_some_and(|code| code != 0) && fenced.is_none();
-            let cause = has_failed.then(|| last_line(&node.process.log)).flatten();
+            node.failure = has_failed.then(|| last_line(&node.process.log)).flatten();
             let next = match (fenced, node.restart_at) {
                 (Some(fenced), _) => fenced.message,
                 (None, Some(_)) => "it is started again".to_owned(),
@@ -317,10 +320,12 @@ impl Supervisor {
                 ),
             };
             terminal::message(format!("node {id} ended, {status}: {next}"));
-            if let Some(cause) = cause {
+            let mut event = format!("ended, {status}");
+            if let Some(cause) = &node.failure {
+                event = format!("{event}: {cause}");
                 terminal::message(format!("the last line of its log: {cause}"));
             }
-            self.overview.note(Some(id), &format!("ended, {status}"));
+            self.overview.note(Some(id), &event);
         }
         self.forget_removed();
         if changed { self.publish() } else { Ok(()) }
@@ -406,12 +411,13 @@ impl Supervised {
             started: Instant::now(),
             restart_at: None,
             restart_delay: RESTART_DELAY,
+            failure: None,
         }
     }
 
     fn start(&mut self) -> io::Result<()> {
         self.started = Instant::now();
-        self.restart_at = None;
+        (self.restart_at, self.failure) = (None, None);
         self.process.start()
     }
 }

@@ -5,8 +5,11 @@
 //! take effect at any later time, or never. It raises only the upper bound.
 
 use kelp_client::{ClientError, Executed};
+use kelp_console::ApiError;
 use serde::Serialize;
 use tokio::time::Instant;
+
+use super::CounterKey;
 
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
@@ -24,7 +27,8 @@ pub(super) struct Tally {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Report {
     running: bool,
-    key: &'static str,
+    #[serde(flatten)]
+    counter_key: CounterKey,
     acknowledged: u64,
     unknown: u64,
     refused: u64,
@@ -47,11 +51,16 @@ enum Verdict {
 }
 
 impl Tally {
-    pub(super) fn new(base: i64, earlier: Option<&Self>, now: Instant) -> Self {
+    pub(super) fn new(
+        counter_key: CounterKey,
+        base: i64,
+        earlier: Option<&Self>,
+        now: Instant,
+    ) -> Self {
         Self {
             report: Report {
                 running: true,
-                key: super::KEY,
+                counter_key,
                 ..Report::default()
             },
             base,
@@ -79,7 +88,7 @@ impl Tally {
 
     /// Takes a value of the key that the cluster has returned after all earlier answers.
     pub(super) fn read(&mut self, answer: Result<i64, ClientError>) {
-        let answer = answer.map_err(|error| error.to_string());
+        let answer = answer.map_err(|error| ApiError::from(error).message);
         self.report.error = answer.clone().err();
         let Ok(value) = answer else {
             return;
@@ -140,7 +149,7 @@ mod tests {
     /// `+` an executed increment whose answer is lost.
     fn run(script: &str, earlier: Option<&Tally>) -> Tally {
         let (now, why) = (Instant::now(), || "why".to_owned());
-        let mut tally = Tally::new(BASE, earlier, now);
+        let mut tally = Tally::new(CounterKey::default(), BASE, earlier, now);
         for word in script.split_whitespace() {
             let answer = match word {
                 "?" => Err(ClientError::OutcomeUnknown { reason: why() }),
@@ -187,7 +196,7 @@ mod tests {
     fn the_longest_pause_includes_the_current_one_until_the_end() {
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
-        let mut tally = Tally::new(0, None, start);
+        let mut tally = Tally::new(CounterKey::default(), 0, None, start);
         tally.incremented(Ok(1), at(900));
         assert_eq!(tally.report(at(1_000)).longest_pause_ms, 900);
         assert_eq!(tally.report(at(2_000)).longest_pause_ms, 1_100);

@@ -177,6 +177,7 @@ fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
     ];
     let numbers = numbers.map(|field| format!("{field}\":"));
     let text = steady(&text, &numbers.each_ref().map(String::as_str));
+    let text = steady(&text, &["\"dev-"]);
     kelp_server::golden::check("http_dev.txt", text.as_bytes());
 
     dev.done("POST dev/nodes/1/start");

@@ -33,6 +33,7 @@ async fn cluster(behaviours: &[Behaviour]) -> (Forwarder, Received) {
             pid: Some(id.into()),
             actions: Vec::new(),
             cut_off: false,
+            failure: None,
             client: String::new(),
             http: listener.local_addr().unwrap().to_string(),
         });
