@@ -1,9 +1,7 @@
 // Shows bytes as text, and reads them back.
 // "Bytes" are as in the API: a string if they are UTF-8, else { b64 }.
 
-/** @import { Bytes } from "./console.js" */
-
-const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
+/** @import { Bytes } from "./types.js" */
 
 /**
  * The bytes as a string with one character for each.
@@ -29,10 +27,23 @@ export function bytesOf(binary) {
 export const base64url = (bytes) =>
   btoa(binaryOf(bytes)).replace(/[+/=]/g, (letter) => ({ "+": "-", "/": "_" })[letter] ?? "");
 
+/** @type {(one: Bytes, other: Bytes) => boolean} */
+export const areEqual = (one, other) => JSON.stringify(one) === JSON.stringify(other);
+
 /** @param {string} character */
-const hexOf = (character) => character.charCodeAt(0).toString(16).padStart(2, "0");
+export const hexOf = (character) => character.charCodeAt(0).toString(16).padStart(2, "0");
 /** @param {string} binary */
-const escape = (binary) => Array.from(binary, (byte) => `\\x${hexOf(byte)}`).join("");
+export const escape = (binary) => Array.from(binary, (byte) => `\\x${hexOf(byte)}`).join("");
+
+/** @param {string} digits */
+export const byteOf = (digits) => String.fromCharCode(parseInt(digits, 16));
+
+/**
+ * The bytes of a name as it is shown, in which \xNN is a byte. `quote` may change those bytes.
+ * @type {(text: string, quote?: (byte: string) => string) => Bytes}
+ */
+export const unescaped = (text, quote = (byte) => byte) =>
+  bytesOf(binaryOf(text).replace(/\\x([\da-f]{2})/gi, (_, digits) => quote(byteOf(digits))));
 
 /**
  * The bytes on one line, with escapes for those that are invisible or reorder text.
@@ -43,85 +54,29 @@ export function printable(bytes) {
   return bytes.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (found) => escape(binaryOf(found)));
 }
 
-// A backslash, and what has no shape of its own: invisible characters, and spaces that could be missed.
-const AMBIGUOUS = /\\|[\p{C}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}|^ | $|(?<= ) /gu;
-// Thai and Lao write the vowel AM as one character, which normalisation splits. The pair is its twin.
-/** @type {Record<string, string>} */
-const VOWELS = { "\u0e4d\u0e32": "\u0e33", "\u0ecd\u0eb2": "\u0eb3" };
-const SPLIT_VOWEL = new RegExp(Object.keys(VOWELS).join("|"), "g");
+// A backslash, and what has no shape of its own: invisible characters, and spaces that are missed.
+const AMBIGUOUS = /\\|[\p{C}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}|^ | $|(?<= ) /u;
+const WORD_OR_AMBIGUOUS =
+  new RegExp(`(${AMBIGUOUS.source})|(?:(?!\\p{DI})[\\p{L}\\p{M}])+`, "gu");
+// Ligatures, mathematical letters, and the Thai and Lao vowel AM in two parts.
+const IMITATION = /[\ufb00-\ufb06\u{1d400}-\u{1d7ff}]|\u0e4d\u0e32|\u0ecd\u0eb2/u;
 const SCRIPTS = [/\p{sc=Latin}/u, /\p{sc=Cyrillic}/u, /\p{sc=Greek}/u];
+
+/**
+ * Whether the word looks like another one that is more usual.
+ * @param {string} word
+ */
+const isTwin = (word) => word !== word.normalize("NFC") || IMITATION.test(word)
+  || SCRIPTS.filter((script) => script.test(word)).length > 1;
 
 /**
  * The name of a key, with escapes for all that could make it look like another.
  * @param {{ key: Bytes }} named
  */
 export function titleOf({ key }) {
-  /** @param {string} word */
-  const hasTwins = (word) => word !== word.normalize("NFKC").replace(SPLIT_VOWEL, (pair) => VOWELS[pair])
-    || SCRIPTS.filter((script) => script.test(word)).length > 1;
-  if (typeof key !== "string" || key.match(/[\p{L}\p{M}]+/gu)?.some(hasTwins)) {
-    return binaryOf(key).replace(/[^ -~]|\\|^ | $|(?<= ) /g, escape);
-  }
-  return key.replace(AMBIGUOUS, (found) => escape(binaryOf(found))) || "(empty name)";
+  if (typeof key !== "string") return binaryOf(key).replace(/[^ -~]|\\|^ | $|(?<= ) /g, escape);
+  return key.replace(WORD_OR_AMBIGUOUS, (found, ambiguous) => {
+    if (ambiguous) return escape(binaryOf(found));
+    return isTwin(found) ? binaryOf(found).replace(/[^ -~]/g, escape) : found;
+  }) || "(empty name)";
 }
-
-/**
- * Works on tokens, because parsing would round large numbers. Throws if `text` is not JSON.
- * @type {(text: string, isIndented: boolean) => string}
- */
-function layOutJson(text, isIndented) {
-  JSON.parse(text);
-  let depth = 0;
-  /** @param {number} change */
-  const newLine = (change) => `\n${"  ".repeat(Math.min(depth += change, 20))}`;
-  return (text.match(JSON_TOKEN) ?? []).map((token) => {
-    if (!isIndented) return token;
-    if (token === "{" || token === "[") return token + newLine(1);
-    if (token === "}" || token === "]") return newLine(-1) + token;
-    return token === "," ? token + newLine(0) : token === ":" ? ": " : token;
-  }).join("");
-}
-
-// Both directions throw if the format does not fit. A text area would change a carriage return.
-/** @type {Record<string, { show(bytes: Bytes): string, read(text: string): Bytes }>} */
-export const FORMATS = {
-  text: {
-    show(bytes) {
-      if (typeof bytes !== "string" || /[^\P{Cc}\t\n]/u.test(bytes)) {
-        throw new Error("The value has bytes that only hex can show.");
-      }
-      return bytes;
-    },
-    read: (text) => text,
-  },
-  // A text area turns each line end into LF.
-  crlf: {
-    show: (bytes) => FORMATS.text.show(typeof bytes === "string" ? bytes.replaceAll("\r\n", "\n") : bytes),
-    read: (text) => text.replaceAll("\n", "\r\n"),
-  },
-  json: {
-    show: (bytes) => layOutJson(FORMATS.text.show(bytes), true),
-    read: (text) => layOutJson(text, false),
-  },
-  hex: {
-    show: (bytes) => Array.from(binaryOf(bytes), hexOf).join(" "),
-    read(text) {
-      const digits = text.replace(/\s/g, "");
-      if (!/^([\da-f]{2})*$/i.test(digits)) throw new Error("Hex needs two digits for each byte.");
-      return bytesOf(digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16))));
-    },
-  },
-};
-
-/**
- * The most readable format that gives the same bytes back.
- * @param {Bytes} bytes
- */
-export const formatOf = (bytes) => ["json", "text", "crlf"].find((name) => {
-  if (typeof bytes !== "string" || name === "json" && !/^[{[]/.test(bytes)) return false;
-  try {
-    return FORMATS[name].read(FORMATS[name].show(bytes)) === bytes;
-  } catch {
-    return false;
-  }
-}) ?? "hex";

@@ -1,48 +1,66 @@
-// The charts of the overview: keeps 15 minutes of samples and draws them as SVG and as tables.
+// The charts of the overview: draws the samples as SVG and as tables.
 
-import { $, clock, count, el, micros, nameOf, render, size, table, updates } from "./console.js";
+/** @import { Format } from "./format.js" */
+import { $, el, render, table } from "./dom.js";
+import { clock, count, micros, size } from "./format.js";
+import { state, watch } from "./state.js";
 
-const HISTORY_S = 900;
+/** @typedef {{ name: string, style: string, at(second: number): number | null }} Line */
+/**
+ * `floor` is the lowest top of the axis, so that noise does not fill an idle chart.
+ * @typedef {{ title: string, format: Format, axis?: Format, floor: number, lines: Line[] }} Chart
+ */
+
 // The samples of the last seconds may not have arrived from all nodes yet.
 const DELAY_S = 2;
 const TABLE_ROWS = 30;
 const COLOURS = 9;
 
-const samples = new Map(); // Second, then node id, then series name.
-const elections = new Map(); // The second of each, by event id.
-let members = [];
-let end = 0;
-let pointed = null; // The pointer's place on the time axis, from 0 to 1.
+/** @type {number | null} The pointer's place on the time axis, from 0 to 1. */
+let pointed = null;
 
+/** @param {number[]} values */
 const sum = (values) => values.reduce((total, value) => total + value);
+/** @param {number[]} values */
 const highest = (values) => Math.max(...values);
-const short = new Intl.NumberFormat("en", { notation: "compact" }).format;
+/** @param {(number | null | undefined)[]} values */
+const known = (values) => values.filter((value) => value != null);
+
+const compact = new Intl.NumberFormat("en", { notation: "compact" });
+/** @type {Format} */
+const short = (value) => compact.format(value ?? 0);
+/** @type {Format} */
 const percent = (ms) => ms == null ? "–" : `${count(ms < 100 ? ms / 10 : Math.round(ms / 10))} %`;
+/** @type {Format} */
 const mebibytes = (value) => size(value == null ? null : value * 2 ** 20);
 
-/** A line that combines a series of all nodes. `at` gives its value in a second, or null. */
+/**
+ * A line that combines a series of all nodes.
+ * @type {(name: string, style: string, series: string, combine: typeof sum) => Line}
+ */
 const combined = (name, style, series, combine) => ({
   name,
   style,
   at(second) {
-    const values = [...samples.get(second)?.values() ?? []]
-      .map((sample) => sample[series]).filter((value) => value != null);
+    const values = known([...state.samples.get(second)?.values() ?? []].map((own) => own[series]));
     return values.length ? combine(values) : null;
   },
 });
 
-const perNode = (series) => members.map(({ id }) => ({
-  name: nameOf(id),
+/** @type {(series: string) => Line[]} */
+const perNode = (series) => (state.cluster?.members ?? []).map(({ id, name }) => ({
+  name,
   style: `s${(id - 1) % COLOURS}`,
-  at: (second) => samples.get(second)?.get(id)?.[series] ?? null,
+  at: (second) => state.samples.get(second)?.get(id)?.[series] ?? null,
 }));
 
+/** @param {string} kind */
 const latency = (kind) => [
   combined("p50", "s0", `${kind}_p50_us`, highest),
   combined("p99", "s1", `${kind}_p99_us`, highest),
 ];
 
-// `floor` is the lowest top of the axis, so that noise does not fill an idle chart.
+/** @returns {Chart[]} */
 const charts = () => [
   { title: "Requests per second", format: count, axis: short, floor: 10, lines: [
     combined("all", "s0", "requests", sum), combined("reads", "s1", "reads", sum),
@@ -64,31 +82,41 @@ const charts = () => [
     combined("all databases", "s0", "keys", highest)] },
 ];
 
-/** The next round number from `value` up whose half is round too. */
+/**
+ * The next round number from `value` up whose half is round too.
+ * @param {number} value
+ */
 function roundUp(value) {
   const power = 10 ** Math.floor(Math.log10(value));
-  return [1, 2, 3, 4, 6, 8, 10].find((step) => step * power >= value) * power;
+  return ([1, 2, 3, 4, 6, 8].find((step) => step * power >= value) ?? 10) * power;
 }
 
-/** Path data in a box of one unit a second by 100. A gap ends the line; a lone value is a dot. */
+/**
+ * Path data in a box of one unit a second by 100. A gap ends the line; a lone value is a dot.
+ * @type {(values: (number | null)[], top: number) => string}
+ */
 const pathOf = (values, top) => values.map((value, x) => {
   if (value === null) return "";
   const point = `${x} ${(100 - value / top * 100).toFixed(1)}`;
   return values[x - 1] == null ? `M${point}h0` : `L${point}`;
 }).join("");
 
-function chart({ title, format, axis = format, floor, lines }, index) {
+/** @type {(chart: Chart, index: number) => Element} */
+function chartCard(chart, index) {
+  const { title, format, axis = format, floor, lines } = chart;
   const range = Number($("range").value);
+  const end = Math.floor((state.cluster?.now_ms ?? 0) / 1000) - DELAY_S;
   const start = end - range;
   const seconds = Array.from({ length: range + 1 }, (_, x) => start + x);
   const values = lines.map((line) => seconds.map(line.at));
-  const top = roundUp(Math.max(floor, ...values.map(highest)));
+  const top = roundUp(Math.max(floor, ...known(values.flat())));
   const shown = pointed === null ? end : start + Math.round(pointed * range);
-  const rules = (style, places) => el(`path.${style}`,
-    { d: places.filter((at) => at >= start && at <= end).map((at) => `M${at - start} 0v100`)
-      .join("") });
-  const isEmpty = values.flat().every((value) => value === null);
-  const isOpen = $("charts").children[index]?.querySelector("details").open;
+  const elections = state.events.filter(({ kind }) => kind === "leader");
+  /** @type {(style: string, places: number[]) => Element} */
+  const rules = (style, places) => el(`path.${style}`, {
+    d: places.filter((at) => at >= start && at <= end).map((at) => `M${at - start} 0v100`).join(""),
+  });
+  const isOpen = $("charts").children[index]?.querySelector("details")?.open;
   return el("section.card.stack",
     el("div", el("h3", title), el("div.row.legend.small", lines.map((line) =>
       el(`span.dot.${line.style}`, `${line.name} `, el("b", format(line.at(shown))))))),
@@ -96,56 +124,42 @@ function chart({ title, format, axis = format, floor, lines }, index) {
       el("div.y", [top, top / 2].map((value) => el("span", axis(value))), el("span", 0)),
       el("svg", { viewBox: `0 0 ${range} 100`, preserveAspectRatio: "none" },
         el("path.rules", { d: `M0 0h${range}M0 50h${range}M0 100h${range}` }),
-        rules("marks", [...elections.values()]),
+        rules("marks", elections.map(({ at_ms }) => at_ms / 1000)),
         rules("pointer", pointed === null ? [] : [shown]),
         lines.map((line, at) => el(`path.line.${line.style}`, { d: pathOf(values[at], top) }))),
       el("div.x", el("span", clock(start * 1000)),
         pointed !== null && el("b", clock(shown * 1000)), el("span", clock(end * 1000))),
-      isEmpty && el("p.dim", "No samples")),
+      !known(values.flat()).length && el("p.dim", "No samples")),
     el("details.numbers", el("summary", "Table", el("span.unseen", ` of ${title}`)),
-      isOpen && tableOf(title, format, lines, seconds)));
+      isOpen && tableOf(chart, seconds)));
 }
 
-/** Each row has the highest values of its interval, so that a short peak is not missed. */
-function tableOf(title, format, lines, seconds) {
+/**
+ * Each second of the chart is in one row, which has the highest values of its interval. The
+ * intervals end at round times, so that only the newest row changes.
+ * @type {(chart: Chart, seconds: number[]) => Element}
+ */
+function tableOf({ title, format, lines }, seconds) {
   const step = (seconds.length - 1) / TABLE_ROWS;
-  const ends = seconds.filter((second) => second % step === 0).reverse();
-  return table(title, [`Peak of ${step} s`, ...lines.map((line) => line.name)], ends.map((last) => [
-    clock(last * 1000),
-    ...lines.map((line) => {
-      const values = Array.from({ length: step }, (_, back) => line.at(last - back));
-      return format(values.some((value) => value !== null) ? highest(values) : null);
-    }),
-  ]));
+  const intervals = Map.groupBy(seconds.toReversed(), (second) => Math.ceil(second / step));
+  const rows = [...intervals.values()].map((interval) => [
+    clock(interval[0] * 1000),
+    ...lines.map((line) => known(interval.map(line.at)))
+      .map((values) => format(values.length ? highest(values) : null)),
+  ]);
+  return table(title, [`Peak of ${step} s`, ...lines.map((line) => line.name)], rows);
 }
 
-const draw = () => render($("charts"), charts().map(chart));
-
-updates.addEventListener("cluster", ({ detail: cluster }) => {
-  members = cluster.members;
-  end = Math.floor(cluster.now_ms / 1000) - DELAY_S;
-  for (const { id, samples: received } of members) {
-    for (const [series, values] of Object.entries(received?.series ?? {})) {
-      values.forEach((value, index) => {
-        const second = received.start + index;
-        const nodes = samples.get(second) ?? new Map();
-        samples.set(second, nodes.set(id, { ...nodes.get(id), [series]: value }));
-      });
-    }
-  }
-  for (const { id, kind, at_ms } of cluster.events) {
-    if (kind === "leader") elections.set(id, at_ms / 1000);
-  }
-  for (const second of samples.keys()) if (second < end - HISTORY_S) samples.delete(second);
-  for (const [id, second] of elections) if (second < end - HISTORY_S) elections.delete(id);
-  draw();
-});
+function draw() {
+  if (state.view === "overview") render($("charts"), state.cluster && charts().map(chartCard));
+}
 
 $("range").onchange = draw;
 $("charts").addEventListener("toggle", draw, true);
 $("charts").onpointermove = $("charts").onpointerleave = ({ target, clientX }) => {
-  const box = target.closest("svg")?.getBoundingClientRect();
+  const box = target instanceof Element && target.closest("svg")?.getBoundingClientRect();
   const before = pointed;
   pointed = box ? Math.min(1, Math.max(0, (clientX - box.left) / box.width)) : null;
   if (pointed !== before) draw();
 };
+watch(["cluster", "view"], draw);

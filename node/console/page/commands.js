@@ -1,7 +1,10 @@
-// The prompt for Redis commands. Its history lasts as long as the page, because it may hold secrets.
+// The prompt for Redis commands. Its history is not stored, because it may hold secrets.
 
-import { $, api, el, updates } from "./console.js";
-import { ask } from "./controls.js";
+import { api } from "./api.js";
+import { refuseLines } from "./controls.js";
+import { ask } from "./dialog.js";
+import { $, el } from "./dom.js";
+import { state, update } from "./state.js";
 
 const REPLIES_MAX = 50;
 const HISTORY_MAX = 200;
@@ -9,11 +12,10 @@ const HISTORY_MAX = 200;
 /** @type {string[]} */
 const lines = [];
 let recalled = 0; // An index of `lines`, or their count while a new one is typed.
-let wasOpen = false;
 // Commands run one at a time, in the order in which they were entered.
 let last = Promise.resolve();
 
-/** @type {(db: number, line: string, reply: HTMLElement) => Promise<void>} */
+/** @type {(db: number, line: string, reply: Element) => Promise<void>} */
 async function run(db, line, reply) {
   /** @type {{ text: string, failed: boolean, cut?: boolean }} */
   const { text, failed, cut } = await api("POST", `command?db=${db}`, { line })
@@ -21,6 +23,7 @@ async function run(db, line, reply) {
   reply.replaceChildren(text, cut ? el("span.dim", "\n… The rest of the reply is not shown.") : "");
   reply.classList.toggle("failed", failed);
   $("replies").scrollTop = $("replies").scrollHeight;
+  update({ dataChanges: state.dataChanges + 1 });
 }
 
 $("prompt").onsubmit = async (event) => {
@@ -47,8 +50,4 @@ $("line").onkeydown = (event) => {
   $("line").value = lines[recalled = next] ?? "";
 };
 
-updates.addEventListener("view", ({ detail }) => {
-  const isOpen = detail.view === "commands";
-  if (isOpen && !wasOpen) $("line").focus();
-  wasOpen = isOpen;
-});
+refuseLines($("line"), "The prompt runs one command at a time.");

@@ -1,37 +1,7 @@
-// What the views of keys and commands share: the dialog, pages, and lists for the arrow keys.
+// What the views of keys and commands share: pages, arrow keys, and fields of one line.
 
-import { $, el, render } from "./console.js";
-
-/** @import { Content } from "./console.js" */
-
-/** @param {string} choice */
-const toneOf = (choice) => ["Save", "Add"].includes(choice) ? "good" : "bad";
-
-/**
- * The button at which an event happened.
- * @param {Event} event
- */
-export const buttonOf = ({ target }) => target instanceof Element ? target.closest("button") : null;
-
-/**
- * Asks in a dialog. Resolves to the label of the chosen button, or to "" for Cancel.
- * @type {(question: string, content: Content, ...choices: string[]) => Promise<string>}
- */
-export function ask(question, content, ...choices) {
-  const dialog = $("dialog");
-  dialog.replaceChildren(el("div.stack", el("h2", { id: "question" }, question), content,
-    el("div.row", el("button", { autofocus: "" }, "Cancel"), choices.map((value, index) =>
-      el(index < choices.length - 1 ? "button" : `button.solid.${toneOf(value)}`, { value },
-        value)))));
-  dialog.onclick = (event) => {
-    const button = buttonOf(event);
-    if (button) dialog.close(button.value);
-  };
-  dialog.returnValue = "";
-  dialog.showModal();
-  // The event of an earlier question can arrive after this one has opened.
-  return new Promise((resolve) => dialog.onclose = () => void (dialog.open || resolve(dialog.returnValue)));
-}
+import { buttonOf, el, render } from "./dom.js";
+import { toast } from "./toast.js";
 
 /**
  * Shows Previous and Next. `go` gets the cursors that lead to the wanted page.
@@ -40,7 +10,7 @@ export function ask(question, content, ...choices) {
  * @param {(cursors: string[]) => unknown} go
  */
 export function pager(parent, { cursors, cursor }, go) {
-  /** @type {(label: string, isOn: unknown) => HTMLElement} */
+  /** @type {(label: string, isOn: unknown) => Element} */
   const button = (label, isOn) => el("button", { type: "button", "aria-disabled": !isOn }, label);
   render(parent, (cursor || cursors.length > 0) && [button("Previous", cursors.length),
     button("Next", cursor), el("span.dim", `Page ${cursors.length + 1}`)]);
@@ -50,10 +20,6 @@ export function pager(parent, { cursors, cursor }, go) {
     go(pressed === parent.firstChild || !cursor ? cursors.slice(0, -1) : [...cursors, cursor]);
   };
 }
-
-/** @type {(parameters: object, cursors?: string[]) => URLSearchParams} */
-export const query = (parameters, cursors = []) =>
-  new URLSearchParams({ ...parameters, ...cursors.length && { cursor: cursors.at(-1) ?? "" } });
 
 /**
  * Lets the arrow keys move between the buttons in `parent`, of which Tab stops at one.
@@ -69,3 +35,28 @@ export function moveByArrows(parent) {
     buttons[buttons.indexOf(button) + step]?.focus();
   });
 }
+
+/**
+ * Calls `check` with each text that is about to be pasted, dropped or typed into `field`, before
+ * the browser changes its line breaks.
+ * @param {HTMLElement} field
+ * @param {(text: string, event: Event) => void} check
+ */
+export function onInsert(field, check) {
+  field.addEventListener("paste", (event) => {
+    check(event.clipboardData?.getData("text/plain") ?? "", event);
+  });
+  field.addEventListener("beforeinput", (event) => {
+    if (event.inputType !== "insertFromPaste") check(event.data ?? "", event);
+  });
+}
+
+/**
+ * Refuses text of several lines, which the browser would join with spaces.
+ * @type {(field: HTMLInputElement, advice: string) => void}
+ */
+export const refuseLines = (field, advice) => onInsert(field, (text, event) => {
+  if (!/[\r\n]/.test(text.replace(/[\r\n]+$/, ""))) return;
+  event.preventDefault();
+  toast("warn", `Not pasted: the text has several lines. ${advice}`);
+});

@@ -1,6 +1,6 @@
 // Makes one list of the events that several nodes and `kelp dev` report.
 
-/** @import { ClusterEvent } from "./console.js" */
+/** @import { ClusterEvent } from "./types.js" */
 
 // A node is down from its last heartbeat on, which others notice after this time.
 const SILENCE_MS = 1000;
@@ -21,8 +21,9 @@ const byTime = (one, other) => one.at_ms - other.at_ms || +isAction(other) - +is
  * @type {(event: ClusterEvent, actions: ClusterEvent[]) => ClusterEvent}
  */
 function afterCause(event, actions) {
-  if (event.kind !== "down") return event;
-  const near = actions.filter(({ at_ms }) => at_ms >= event.at_ms && at_ms < event.at_ms + SILENCE_MS);
+  if (event.kind !== "down" && event.kind !== "unheard") return event;
+  const near = actions
+    .filter(({ at_ms }) => at_ms >= event.at_ms && at_ms < event.at_ms + SILENCE_MS);
   const cause = near.find(({ node }) => node === event.node) ?? near[0];
   return cause ? { ...event, at_ms: cause.at_ms } : event;
 }

@@ -1,14 +1,20 @@
 // The items of a collection: their table, and the dialog that adds, edits or removes one.
 
-import { FORMATS, formatOf, printable } from "./bytes.js";
-import { $, capital, el, render, size, table } from "./console.js";
-import { ask, moveByArrows } from "./controls.js";
+/** @import { Bytes, Cell, Content, ShownKey } from "./types.js" */
+import { ApiError, api, messageOf, query } from "./api.js";
+import { printable } from "./bytes.js";
+import { moveByArrows } from "./controls.js";
+import { ask, mayDiscard } from "./dialog.js";
+import { $, el, render, table } from "./dom.js";
+import { capital, count, several, size } from "./format.js";
+import { drafts } from "./state.js";
+import { ValueBox, textFormatOf } from "./value.js";
 
-/** @import { ApiError, Bytes, Cell, Collection, Content } from "./console.js" */
-/** @typedef {{ type: Collection, columns: string[], rows: Cell[][], revision?: string }} Shown */
-/** @typedef {{ label: HTMLElement, read(): Bytes, isTyped(): boolean }} Field */
+/** @typedef {{ label: Element, box: ValueBox, initial: Bytes }} Field */
+/** @typedef {{ action: string, condition: object }} Change */
+/** @typedef {{ text: Content, choice?: string, change?: Change }} Remedy */
 
-// The fields of a new item.
+/** @type {Record<string, Record<string, string>>} The fields of a new item. */
 const NEW_ITEMS = {
   hash: { field: "", value: "" },
   list: { value: "" },
@@ -16,6 +22,8 @@ const NEW_ITEMS = {
   zset: { member: "", score: "0" },
   stream: { id: "*", field: "", value: "" },
 };
+/** @type {Record<string, string>} */
+const FORMAT_LABELS = { hex: ", in hex", crlf: ", with CRLF", escaped: ", with escapes" };
 
 /** @type {(bytes: Cell) => bytes is { start: Bytes, bytes: number }} */
 const isCut = (bytes) => typeof bytes !== "string" && "start" in bytes;
@@ -25,42 +33,56 @@ const cell = (bytes) => !isCut(bytes) ? printable(bytes)
 
 /**
  * A button has the index of its row. An item whose name is cut has none.
- * @type {(key: Shown, mayWrite: boolean) => HTMLElement}
+ * @type {(key: ShownKey, mayWrite: boolean) => Element}
  */
-export function itemTable({ type, columns, rows }, mayWrite) {
+export function itemTable({ type, columns = [], rows = [] }, mayWrite) {
   const first = rows.findIndex(([name]) => !isCut(name));
   /** @type {(row: Cell[], index: number) => Content} */
   const button = ([name], index) => !isCut(name) && el("button", {
     type: "button", value: index, tabindex: index === first ? 0 : -1,
   }, type === "stream" ? "Remove" : "Edit", el("span.unseen", ` row ${index + 1}`));
   return table("Items", [...columns.map(capital), ...mayWrite ? [el("span.unseen", "Change")] : []],
-    rows.map((row, index) => [...row.map(cell), ...mayWrite ? [button(row, index)] : []]));
+    rows.map((row, index) => [
+      ...row.map((bytes, column) => el(`div.${columns[column]}`, cell(bytes))),
+      ...mayWrite ? [button(row, index)] : [],
+    ]));
 }
 
 /**
- * A text area for bytes. `read` throws if what was typed does not fit its format.
- * @type {(name: string, bytes: Bytes) => Field}
+ * Enter goes to the next field, or submits. It breaks the line with Shift, or in several lines.
+ * @param {KeyboardEvent} event
  */
-function fieldOf(name, bytes) {
-  const kind = formatOf(bytes);
-  const isHex = kind === "hex";
-  const format = FORMATS[kind === "json" ? "text" : kind];
-  const area = el("textarea", { rows: name === "value" ? 4 : 1, spellcheck: "false", autofocus: "" });
-  area.value = format.show(bytes);
-  return {
-    label: el("label", capital(name), isHex && ", in hex", area),
-    read: () => format.read(area.value),
-    isTyped: () => area.value !== format.show(bytes),
-  };
+function onEnter(event) {
+  const areas = [...$("dialog").querySelectorAll("textarea")];
+  const index = areas.findIndex((area) => area === event.target);
+  if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+  if (areas[index].value.includes("\n") && !event.ctrlKey && !event.metaKey) return;
+  event.preventDefault();
+  if (event.repeat) return;
+  const next = areas.at(index + 1);
+  next?.focus();
+  next?.select();
+  if (!next) [...$("dialog").querySelectorAll("button")].at(-1)?.click();
+}
+
+/** @type {(name: string, initial: Bytes) => Field} */
+function fieldOf(name, initial) {
+  const area = Object.assign(document.createElement("textarea"), {
+    rows: name === "value" ? 4 : 1, spellcheck: false, autofocus: true, onkeydown: onEnter,
+  });
+  const title = el("span");
+  const box = new ValueBox(area, (format, hint) =>
+    render(title, capital(name), FORMAT_LABELS[format], hint && `. ${hint}`));
+  box.fill(initial, textFormatOf(initial));
+  return { label: el("label", title, area), box, initial };
 }
 
 /**
- * The question, text, fields and choices of the dialog.
- * @param {Shown} key
+ * @param {ShownKey} key
  * @param {Cell[]} [row]
  * @returns {{ question: string, text?: Content, fields: Field[], choices: string[] }}
  */
-function formOf({ type, columns }, row) {
+function formOf({ type, columns = [] }, row) {
   if (!row) {
     const fields = Object.entries(NEW_ITEMS[type]).map(([name, bytes]) => fieldOf(name, bytes));
     return { question: "Add an item", fields, choices: ["Add"] };
@@ -78,38 +100,112 @@ function formOf({ type, columns }, row) {
 }
 
 /**
- * Asks how to change `row` of `key`, or for a new item, until `send` succeeds. Resolves to whether
- * it did.
- * @param {Shown} key
- * @param {Cell[] | undefined} row
- * @param {(body: object) => Promise<unknown>} send
+ * A change depends only on its own item, unless it would take effect twice if it were sent twice.
+ * @param {ShownKey} key
+ * @param {string} action
+ * @param {Cell} [previous] The last cell of the item's row.
  */
-export async function changeItem(key, row, send) {
-  const { question, text, fields, choices } = formOf(key, row);
-  const problem = el("p.note.bad", { role: "alert" });
-  const content = el("div.stack", text, fields.map((field) => field.label), problem);
-  let revision = key.revision;
-  for (let choice; (choice = await ask(question, content, ...choices));) {
-    if (choice === "Save" && !fields[0].isTyped()) break;
-    try {
-      const action = choice === "Save" ? "set" : choice.toLowerCase();
-      const typed = action === "remove" ? [] : fields.map((field) => field.read());
-      const item = [...row ? [row[0]] : [], ...typed];
-      await send({ type: key.type, action, item, ...revision ? { revision } : { absent: true } });
-      return true;
-    } catch (thrown) {
-      const error = /** @type {ApiError} */ (thrown);
-      render(problem, error.message);
-      if (error.status !== 409 || !key.revision) continue;
-      // A new item overwrites nothing, so it may be sent again.
-      const { current } = error.body;
-      const mayRepeat = !row && current?.type === key.type;
-      if (mayRepeat) revision = current?.revision;
-      render(problem, "Not saved: the key was changed after you read it. ",
-        mayRepeat ? "Press Add again." : "Cancel, and reload it.");
-    }
+function conditionOf({ type, revision, ttl_ms }, action, previous) {
+  if (!revision) return { absent: true, ttl_ms };
+  if (previous === undefined) {
+    return type === "list" || type === "stream" ? { revision } : { present: true };
   }
-  return false;
+  if (type === "stream") return { present: true };
+  return isCut(previous) || type === "list" && action === "remove"
+    ? { revision } : { revision, previous };
+}
+
+/**
+ * What has kept a change from being made, and the change that the user may choose instead.
+ * @param {ShownKey} key
+ * @param {string} action
+ * @param {Cell | undefined} previous
+ * @param {ApiError} conflict
+ * @returns {Remedy}
+ */
+function remedyOf({ type, revision, length }, action, previous, { body: { current, stored } }) {
+  /** @type {(text: Content, choice: string, condition: object, own?: string) => Remedy} */
+  const offer = (text, choice, condition, own = action) =>
+    ({ text, choice, change: { action: own, condition } });
+  if (!current) {
+    const text = "The key has expired or was deleted.";
+    if (action === "remove") return { text };
+    const outlook = "A new one gets only this item, and no TTL.";
+    return offer(`${text} ${outlook}`, "Create the key", { absent: true }, "add");
+  }
+  if (current.type !== type) return { text: `The key is now a ${current.type}.` };
+  if (action === "add") {
+    const items = several(current.length ?? 0, "item");
+    const text = revision ? `The key was changed: it has ${items}, and had ${count(length)}.`
+      : `The key exists already, with ${items}. It keeps its TTL.`;
+    return offer(text, "Add anyway", { present: true });
+  }
+  if (stored === null) {
+    const text = "The item no longer exists.";
+    return action === "remove" ? { text } : offer(text, "Add again", { present: true }, "add");
+  }
+  if (stored !== undefined) {
+    const text = ["The item was changed after you read it. It is now:",
+      el("pre.scroll", { tabindex: 0 }, cell(stored))];
+    return offer(text, action === "remove" ? "Remove anyway" : "Overwrite",
+      isCut(stored) ? { revision: current.revision } : { revision, previous: stored });
+  }
+  const text = "The key was changed after you read it.";
+  if (type !== "list") return offer(text, "Remove anyway", { present: true });
+  return previous === undefined || isCut(previous) ? { text }
+    : offer(`${text} Its items may have moved.`, "Remove anyway", { revision, previous });
+}
+
+/**
+ * The cells of a request. Lists and sets have no name for a new item.
+ * @type {(type: string, action: string, row: Cell[] | undefined, fields: Field[]) => Cell[]}
+ */
+function itemOf(type, action, row, fields) {
+  const isNamed = row && (action !== "add" || type === "hash" || type === "zset");
+  const typed = action === "remove" ? [] : fields.map(({ box }) => box.read());
+  return isNamed ? [row[0], ...typed] : typed;
+}
+
+/**
+ * Asks how to change `row` of `key`, or for a new item, until that is done or the user gives up.
+ * @param {ShownKey} key
+ * @param {Cell[]} [row]
+ * @returns {Promise<boolean>} Whether it is done.
+ */
+export async function changeItem(key, row) {
+  const { question, text, fields, choices } = formOf(key, row);
+  const { db, key64, type } = key;
+  const problem = el("div.note.bad.stack", { role: "alert" });
+  const content = el("div.stack", text, fields.map(({ label }) => label),
+    fields.length > 0 && el("p.dim.small", "Shift+Enter breaks a line."), problem);
+  const isTyped = () => fields.some(({ box, initial }) => !box.holds(initial));
+  /** @type {Remedy | undefined} */
+  let remedy;
+  let isInDoubt = false;
+  drafts.add(isTyped);
+  try {
+    for (;;) {
+      const choice = await ask(question, content, ...remedy?.choice ? [remedy.choice] : choices);
+      if (!choice && isTyped() && !await mayDiscard()) continue;
+      if (!choice || choice === "Save" && !isTyped()) return false;
+      const action = remedy?.change?.action ?? (choice === "Save" ? "set" : choice.toLowerCase());
+      const condition = remedy?.change?.condition ?? conditionOf(key, action, row?.at(-1));
+      try {
+        const item = itemOf(type, action, row, fields);
+        await api("PATCH", `key?${query({ db, key64 })}`, { type, action, item, ...condition });
+        return true;
+      } catch (error) {
+        const refusal = error instanceof ApiError ? error : undefined;
+        remedy = refusal?.status === 409 ? remedyOf(key, action, row?.at(-1), refusal) : undefined;
+        const isOwn = isInDoubt && (remedy || refusal?.status === 422);
+        render(problem, el("div", remedy?.text ?? messageOf(error)),
+          isOwn && el("b", "Your earlier try may have done that. This one has changed nothing."));
+        isInDoubt ||= !!refusal?.isInDoubt;
+      }
+    }
+  } finally {
+    drafts.delete(isTyped);
+  }
 }
 
 moveByArrows($("items"));

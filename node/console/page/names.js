@@ -1,43 +1,24 @@
 // The left side of the key browser: the databases, and their keys as a tree or as search results.
 
-import { binaryOf, bytesOf, titleOf } from "./bytes.js";
-import { $, api, count, el, render, stored, toast } from "./console.js";
-import { buttonOf, moveByArrows, pager, query } from "./controls.js";
+/** @import { Bytes, Database, Filter, Folder, Key, Listing, OpenFolder, Page } from "./types.js" */
+import { api, messageOf, query } from "./api.js";
+import { base64url, binaryOf, bytesOf, titleOf, unescaped } from "./bytes.js";
+import { moveByArrows, pager } from "./controls.js";
+import { $, buttonOf, el, preferences, render } from "./dom.js";
+import { several } from "./format.js";
+import { state, update, watch } from "./state.js";
+import { toast } from "./toast.js";
 
-/** @import { ApiError, Bytes, Folder, Key, Page } from "./console.js" */
-/** @typedef {{ db: number, prefix?: string, match?: string, type?: string, separators?: string }} Filter */
-/** @typedef {Page & { filter: Filter, cursors: string[], error?: ApiError }} Listing */
-/** @typedef {Page & { pages: number }} OpenFolder */
 /** @typedef {{ depth: number, title: string, key?: Key, folder?: Folder, more?: Folder }} Row */
-/** @typedef {{ db: number, keys: number, exact: boolean }} Database */
 
 const TYPING_PAUSE_MS = 250;
 // Deeper levels are not indented further.
 const INDENTS_MAX = 8;
 
-/** @type {Listing} The top level. `cursors` lead to the page shown. */
-let listing = { filter: { db: 0 }, cursors: [], keys: [] };
-/** @type {Map<string, OpenFolder>} By their prefix64. */
-let opened = new Map();
-/** @type {Database[]} */
-let databases = [];
-/** @type {Row[]} */
-let rows = [];
-/** @type {{ db: number, key64?: string } | null} The key that is shown. */
-let marked = null;
+// An answer counts only if no later list was asked for.
 let turn = 0;
-/** @type {(key: Key & { db: number }) => unknown} */
-let chooseKey;
 
-export const listedDatabase = () => listing.filter.db;
-/** @param {typeof chooseKey} action */
-export const onKeyChosen = (action) => void (chooseKey = action);
-
-/** @param {{ db: number, key64?: string } | null} key */
-export function markKey(key) {
-  marked = key;
-  showNames();
-}
+export const listedDatabase = () => state.listing?.filter.db ?? 0;
 
 /**
  * A search lists its keys without folders.
@@ -46,8 +27,10 @@ export function markKey(key) {
 function enteredFilter() {
   const [match, type] = [$("pattern").value, $("type").value];
   return {
-    db: Number($("database").value), prefix: $("prefix").value,
-    ...match && { match }, ...type && { type },
+    db: Number($("database").value),
+    prefix64: base64url(unescaped($("prefix").value)),
+    ...match && { match64: base64url(unescaped(match, (byte) => `\\${byte}`)) },
+    ...type && { type },
     ...!match && !type && { separators: $("separators").value },
   };
 }
@@ -58,26 +41,30 @@ function enteredFilter() {
  */
 async function readPage(filter, cursors, isWanted) {
   /** @type {Page} */
-  let page = await api("GET", `keys?${query(filter, cursors)}`);
+  let page = await api("GET", `keys?${query({ ...filter, cursor: cursors.at(-1) })}`);
   while (!page.keys.length && !page.folders && page.cursor && isWanted()) {
     render($("listed"), "Searching…");
-    page = await api("GET", `keys?${query(filter, [page.cursor])}`);
+    page = await api("GET", `keys?${query({ ...filter, cursor: page.cursor })}`);
   }
   return page;
 }
 
 /**
  * Adds pages to what is known of a folder.
- * @type {(filter: Filter, prefix64: string, pages: number, known?: OpenFolder) => Promise<OpenFolder>}
+ * @param {Filter} filter
+ * @param {string} prefix64
+ * @param {number} pages
+ * @param {OpenFolder} [known]
  */
 async function readFolder({ db, separators }, prefix64, pages, known) {
   let folder = known ?? { keys: [], folders: [], pages: 0 };
   do {
-    const cursors = folder.cursor ? [folder.cursor] : [];
+    const cursor = folder.cursor ?? undefined;
     /** @type {Page} */
-    const page = await api("GET", `keys?${query({ db, separators, prefix64 }, cursors)}`);
+    const page = await api("GET", `keys?${query({ db, separators, prefix64, cursor })}`);
     folder = {
-      keys: [...folder.keys, ...page.keys], folders: [...folder.folders ?? [], ...page.folders ?? []],
+      keys: [...folder.keys, ...page.keys],
+      folders: [...folder.folders ?? [], ...page.folders ?? []],
       cursor: page.cursor, pages: folder.pages + 1,
     };
   } while (--pages > 0 && folder.cursor);
@@ -89,52 +76,65 @@ async function readFolder({ db, separators }, prefix64, pages, known) {
  * @param {string[]} cursors
  * @param {[string, OpenFolder][]} folders
  */
-export async function list(cursors = [], folders = []) {
-  const own = ++turn;
-  const filter = enteredFilter();
+async function list(cursors = [], folders = []) {
+  const [own, filter, before] = [++turn, enteredFilter(), state.listing];
   /** @type {Promise<{ databases: Database[] }>} The list reports an error that both have. */
   const counting = api("GET", "databases").catch(() => ({ databases: [] }));
-  const [isWanted, open] = [() => own === turn && !$("keys-view").hidden, new Map()];
-  /** @type {Page & { error?: ApiError }} */
+  const open = new Map();
+  /** @type {Page & Partial<Listing>} */
   const page = await Promise.all([
-    readPage(filter, cursors, isWanted),
-    ...folders.map(async ([name, { pages }]) => open.set(name, await readFolder(filter, name, pages))),
+    readPage(filter, cursors, () => own === turn && state.view === "keys"),
+    ...folders.map(async ([prefix64, { pages }]) =>
+      open.set(prefix64, await readFolder(filter, prefix64, pages))),
   ]).then(([first]) => first, (error) => ({ keys: [], error }));
-  const counted = await counting;
+  const { databases } = await counting;
   if (own !== turn) return;
-  if (String(cursors) !== String(listing.cursors)) $("names").scrollTop = 0;
-  [listing, opened, databases] = [{ filter, cursors, ...page }, open, counted.databases];
-  const isEmpty = !page.keys.length && !page.folders;
-  $("listed").className = page.error ? "note bad" : isEmpty ? "empty" : "dim small";
-  render($("listed"), summaryOf(listing));
-  pager($("pages"), listing, list);
-  showDatabases();
-  showNames();
+  const isEmpty = !page.keys.length && !page.folders && !page.cursor && !page.error;
+  if (before && isEmpty && cursors.length > before.cursors.length) {
+    // A long search has to end its page before it knows whether another key matches.
+    update({ listing: { ...before, cursor: null }, databases });
+    toast("plain", "There are no further keys.");
+    return;
+  }
+  if (String(cursors) !== String(before?.cursors)) $("names").scrollTop = 0;
+  update({ listing: { filter, cursors, ...page }, folders: open, databases });
 }
 
-/** Reads again all that is listed. */
-export const relist = () => JSON.stringify(enteredFilter()) === JSON.stringify(listing.filter)
-  ? list(listing.cursors, [...opened]) : list();
+/** Reads again all that is listed, unless the filter has changed. */
+export function relist() {
+  const { listing, folders } = state;
+  const isSame = listing && JSON.stringify(enteredFilter()) === JSON.stringify(listing.filter);
+  return isSame ? list(listing.cursors, [...folders]) : list();
+}
+
+/** @param {number} db */
+export function listDatabase(db) {
+  $("database").value = String(db);
+  return relist();
+}
 
 /** @param {Listing} listed */
 function summaryOf({ filter, cursors, keys, folders = [], cursor, error }) {
   const hint = " Enter a prefix that this user may read.";
   if (error) return error.message + (error.status === 403 ? hint : "");
-  /** @type {(number: number, word: string) => string} */
-  const several = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
   const text = [folders.length && several(folders.length, "folder"),
     keys.length && several(keys.length, "key")].filter(Boolean).join(" and ");
   if (cursor || cursors.length) return `${text || "No key"} on this page`;
   if (text) return text;
-  if (filter.match || filter.type) return "No key matches.";
-  return filter.prefix ? "No key has this prefix." : "The database is empty.";
+  if (filter.match64 || filter.type) return "No key matches.";
+  return filter.prefix64 ? "No key has this prefix." : "The database is empty.";
 }
 
-function showDatabases() {
+function showListing() {
+  const { listing, databases } = state;
+  if (!listing) return;
+  const isEmpty = !listing.keys.length && !listing.folders;
+  $("listed").className = listing.error ? "note bad" : isEmpty ? "empty" : "dim small";
+  render($("listed"), summaryOf(listing));
+  pager($("pages"), listing, list);
   render($("databases"), databases.map(({ db, keys, exact }) => el("button", {
     value: db, "aria-pressed": String(db === listing.filter.db),
-  }, `Database ${db} `, el("span.dim", `· ${exact ? "" : "about "}${count(keys)}`,
-    keys === 1 ? " key" : " keys"))));
+  }, `Database ${db} `, el("span.dim", `· ${exact ? "" : "about "}${several(keys, "key")}`))));
 }
 
 /**
@@ -146,7 +146,7 @@ function rowsOf({ keys, folders = [] }, depth, skipped) {
   const titled = (name) => titleOf({ key: bytesOf(binaryOf(name).slice(skipped)) || name });
   /** @param {Folder} folder */
   const inside = (folder) => {
-    const content = opened.get(folder.prefix64);
+    const content = state.folders.get(folder.prefix64);
     return !content ? [] : [...rowsOf(content, depth + 1, binaryOf(folder.prefix).length),
       ...content.cursor ? [{ depth: depth + 1, more: folder, title: "More…" }] : []];
   };
@@ -157,14 +157,16 @@ function rowsOf({ keys, folders = [] }, depth, skipped) {
   ];
 }
 
+const listedRows = () => state.listing ? rowsOf(state.listing, 0, 0) : [];
+
 function showNames() {
-  rows = rowsOf(listing, 0, 0);
-  const current = listedDatabase() === marked?.db
-    ? rows.findIndex(({ key }) => key && key.key64 === marked?.key64) : -1;
+  const rows = listedRows();
+  const current = listedDatabase() === state.key?.db
+    ? rows.findIndex(({ key }) => key && key.key64 === state.key?.key64) : -1;
   render($("names"), rows.map(({ depth, key, folder, title }, index) => el("li", el("button", {
     value: index, tabindex: index === Math.max(current, 0) ? 0 : -1,
     "aria-current": index === current,
-    "aria-expanded": !!folder && String(opened.has(folder.prefix64)),
+    "aria-expanded": !!folder && String(state.folders.has(folder.prefix64)),
   }, Array.from({ length: Math.min(depth, INDENTS_MAX) }, () => el("span.indent")),
   el(key || folder ? "span.mono" : "span.dim", title), key && el("span.dim.small", key.type)))));
 }
@@ -174,22 +176,32 @@ function showNames() {
  * @param {Folder} folder
  */
 async function expand({ prefix64 }) {
-  const own = turn;
+  const { listing, folders } = state;
+  if (!listing) return;
   try {
-    const folder = await readFolder(listing.filter, prefix64, 1, opened.get(prefix64));
-    if (own === turn) opened.set(prefix64, folder);
+    const folder = await readFolder(listing.filter, prefix64, 1, folders.get(prefix64));
+    if (listing.filter !== state.listing?.filter) return;
+    update({ folders: new Map(state.folders).set(prefix64, folder) });
   } catch (error) {
-    toast("bad", /** @type {ApiError} */ (error).message);
+    toast("bad", messageOf(error));
   }
 }
 
-$("names").onclick = async (event) => {
-  const { key, folder, more } = rows[Number(buttonOf(event)?.value)] ?? {};
-  if (key) return chooseKey({ ...key, db: listedDatabase() });
-  if (more) await expand(more);
-  if (folder && !opened.delete(folder.prefix64)) await expand(folder);
-  showNames();
-};
+/** @param {Folder} folder */
+function toggle(folder) {
+  const folders = new Map(state.folders);
+  return folders.delete(folder.prefix64) ? update({ folders }) : expand(folder);
+}
+
+/** @param {(address: { db: number, key64: string }) => unknown} choose */
+export function onKeyChosen(choose) {
+  $("names").onclick = (event) => {
+    const { key, folder, more } = listedRows()[Number(buttonOf(event)?.value)] ?? {};
+    if (key) choose({ db: listedDatabase(), key64: key.key64 });
+    if (folder) toggle(folder);
+    if (more) expand(more);
+  };
+}
 moveByArrows($("names"));
 
 $("databases").onclick = (event) => {
@@ -206,8 +218,11 @@ $("filter").onsubmit = (event) => {
   list();
 };
 $("filter").oninput = () => {
-  stored("localStorage").separators = $("separators").value;
+  preferences().separators = $("separators").value;
   clearTimeout(typingTimer);
   typingTimer = window.setTimeout(() => $("filter").checkValidity() && list(), TYPING_PAUSE_MS);
 };
-$("separators").value = stored("localStorage").separators ?? ":/";
+$("separators").value = preferences().separators ?? ":/";
+
+watch(["listing", "databases"], showListing);
+watch(["listing", "folders", "key"], showNames);

@@ -1,4 +1,4 @@
-// Chromium and its tabs. A tab is used by keyboard alone, and fails its check if the page logs an
+// Chromium and its tabs. A tab can be used by keyboard alone, and fails its check if the page logs an
 // error or asks another origin for anything.
 "use strict";
 
@@ -11,6 +11,8 @@ const { TIMEOUT_MS, until } = require("./until");
 
 const WIDTHS = [320, 768, 1440];
 const HEIGHT = 900;
+// The addresses of nodes that stand for several hosts.
+const HOSTS = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
 // More than the page has controls with nine nodes.
 const TAB_PRESSES_MAX = 100;
 
@@ -26,12 +28,27 @@ class Browser {
       executablePath: process.env.CHROMIUM,
       // The browser resolves no name, so it reaches only the servers that the checks start.
       args: ["--disable-gpu", "--disable-quic", "--disable-smooth-scrolling",
-        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+        `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${["127.0.0.1", ...HOSTS].join(", EXCLUDE ")}`],
       timeout: TIMEOUT_MS,
     });
-    const browser = await this.starting;
-    this.context = await browser.newContext({ viewport: { width: WIDTHS.at(-1), height: HEIGHT } });
-    this.context.setDefaultTimeout(TIMEOUT_MS);
+    this.context = await this.newContext({ permissions: ["clipboard-read", "clipboard-write"] });
+  }
+
+  async newContext(options) {
+    const viewport = { width: WIDTHS.at(-1), height: HEIGHT };
+    const context = await (await this.starting).newContext({ viewport, ...options });
+    context.setDefaultTimeout(TIMEOUT_MS);
+    return context;
+  }
+
+  /** Runs `steps` with cookies of their own, and accepts the certificates of any server. */
+  async withContext(options, steps) {
+    const usual = this.context;
+    this.context = await this.newContext({ ignoreHTTPSErrors: true, ...options });
+    await steps();
+    await this.closeTabs();
+    await this.context.close();
+    this.context = usual;
   }
 
   /** Opens a tab. `expected` matches the browser's messages about requests that should fail. */
@@ -70,7 +87,7 @@ class Tab {
   polls = 0;
 
   constructor(page, url, expected, screenshots) {
-    Object.assign(this, { page, screenshots, origins: [new URL(url).origin] });
+    Object.assign(this, { page, folder: screenshots, origins: [new URL(url).origin] });
     page.on("pageerror", (error) => this.problems.push(error.stack));
     page.on("console", (message) => {
       if (message.type() === "error" && !expected?.test(message.text())) {
@@ -146,6 +163,21 @@ class Tab {
     await (text ? this.page.keyboard.insertText(text) : this.page.keyboard.press("Delete"));
   }
 
+  click(name, role = "button") {
+    return this.role(role, name).click();
+  }
+
+  /** Pastes through the clipboard, at the caret of a field. */
+  async paste(selector, text) {
+    await this.page.evaluate((own) => navigator.clipboard.writeText(own), text);
+    await this.page.press(selector, "Control+V");
+  }
+
+  /** With --screenshots, writes those of a state that needs no audit of its own. */
+  async screenshots(name) {
+    if (this.folder) await this.audit(name);
+  }
+
   async awaitPolls(count) {
     const wanted = this.polls + count;
     await until(`${count} polls`, () => this.polls >= wanted);
@@ -164,13 +196,13 @@ class Tab {
           nodes.map((node) => `${id} at ${node.target}: ${node.failureSummary}`));
       });
       assert.deepEqual(found, [], `axe-core: ${name}, ${colorScheme}\n${found.join("\n")}`);
-      if (!this.screenshots && colorScheme === "dark") continue;
+      if (!this.folder && colorScheme === "dark") continue;
       for (const width of WIDTHS) {
         await page.setViewportSize({ width, height: HEIGHT });
         const needed = await page.evaluate(() => document.documentElement.scrollWidth);
         assert.ok(needed <= width, `${name} needs ${needed} px of ${width}`);
-        if (!this.screenshots) continue;
-        const file = path.join(this.screenshots, `${name}-${width}-${colorScheme}.png`);
+        if (!this.folder) continue;
+        const file = path.join(this.folder, `${name}-${width}-${colorScheme}.png`);
         // Hiding the caret would add a style, which the content policy forbids.
         await page.screenshot({ path: file, fullPage: true, caret: "initial" });
       }
@@ -178,4 +210,4 @@ class Tab {
   }
 }
 
-module.exports = { Browser };
+module.exports = { Browser, HOSTS };

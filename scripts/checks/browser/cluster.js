@@ -3,7 +3,9 @@
 
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
+const { once } = require("node:events");
 const fs = require("node:fs");
+const net = require("node:net");
 const os = require("node:os");
 const path = require("node:path");
 const { promisify } = require("node:util");
@@ -16,6 +18,15 @@ async function run(program, args, input) {
   return (await running).stdout.replace(/\n$/, "");
 }
 
+/** Ports that are free on 127.0.0.1 now. */
+async function freePorts(count) {
+  const servers = Array.from({ length: count }, () => net.createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const ports = servers.map((server) => server.address().port);
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return ports;
+}
+
 class Cluster {
   output = "";
 
@@ -25,7 +36,8 @@ class Cluster {
   }
 
   async start(...options) {
-    this.process = spawn(this.program, ["dev", "--base-port", "0", "--dir", this.directory, ...options]);
+    const ports = options.includes("--base-port") ? [] : ["--base-port", "0"];
+    this.process = spawn(this.program, ["dev", ...ports, "--dir", this.directory, ...options]);
     this.process.on("error", (error) => (this.output += error.message));
     this.exited = new Promise((resolve) => this.process.once("close", resolve));
     for (const stream of [this.process.stdout, this.process.stderr]) {
@@ -35,6 +47,14 @@ class Cluster {
       assert.equal(this.process.exitCode, null, "kelp dev has exited");
       return this.output.match(/^console +(http:\S+)\s/m);
     });
+  }
+
+  /** Ends `kelp dev`, and starts it in the same directory. */
+  async restart(...options) {
+    this.process.kill("SIGTERM");
+    await this.exited;
+    this.output = "";
+    await this.start(...options);
   }
 
   async stop() {
@@ -58,10 +78,20 @@ class Cluster {
   }
 
   /** Runs commands in the syntax of redis-cli. Each character of the result is one byte. */
-  async redis(...commands) {
+  redis(...commands) {
+    return run("redis-cli", this.#redisAddress(), `${commands.join("\n")}\n`);
+  }
+
+  /** Sends one command many times, in one pipeline. */
+  repeat(count, ...args) {
+    const load = ["-q", "-c", "1", "-P", "100", "-n", String(count)];
+    return run("redis-benchmark", [...this.#redisAddress(), ...load, ...args]);
+  }
+
+  #redisAddress() {
     const [host, port] = this.nodes.find((node) => node.pid).resp.split(":");
-    return run("redis-cli", ["-h", host, "-p", port], `${commands.join("\n")}\n`);
+    return ["-h", host, "-p", port];
   }
 }
 
-module.exports = { Cluster };
+module.exports = { Cluster, freePorts };

@@ -4,10 +4,8 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 
-const { MARKUP, confirmed, names, numbered, openKeys, select } = require("./tests/key_view");
+const { MARKUP, confirmed, names, numbered, openKeys, select, value } = require("./tests/key_view");
 const { until } = require("./until");
-
-const value = (tab) => tab.page.locator("#value").inputValue();
 
 const save = (tab) => confirmed(tab, "Saved", () => tab.press("Save"));
 

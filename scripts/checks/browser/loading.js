@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 
 const { until } = require("./until");
 
-const PAGE_BYTES_MAX = 60_000;
+const PAGE_BYTES_MAX = 70_000;
 const LOADS = 7;
 
 exports["the page is small and shows the cluster"] = async (cluster, browser) => {
@@ -19,7 +19,7 @@ exports["the page is small and shows the cluster"] = async (cluster, browser) =>
   const first = loaded.find(({ name }) => name.includes("/api/v1/cluster"));
   console.log(`  ${files.size} files of ${bytes} bytes; first data after`,
     `${Math.round(first.responseEnd)} ms, ${first.decodedBodySize} bytes`);
-  assert.equal(files.size, 6);
+  assert.equal(files.size, 15);
   assert.ok(bytes <= PAGE_BYTES_MAX);
   assert.equal(await tab.page.locator("#nodes section").count(), 3);
   await tab.sees("#footnote", "Open to this host");

@@ -3,6 +3,8 @@
 
 const assert = require("node:assert/strict");
 
+const { link, value } = require("./tests/key_view");
+
 const REFUSED = /status of 40[13]/;
 
 async function logIn(tab, user, password) {
@@ -17,9 +19,31 @@ const statusOf = (tab, path, options) => tab.page.evaluate(async ([url, options]
   return (await fetch(url, { headers, ...options })).status;
 }, [`/api/v1/${path}`, options]);
 
+/** What is typed stays through a login, also in a dialog. */
+async function outlivesItsSession(cluster, browser, password) {
+  await browser.context.clearCookies();
+  const tab = await browser.open(link(cluster, "app:1"), REFUSED);
+  const logInAgain = async () => {
+    await statusOf(tab, "logout", { method: "POST", body: "{}" });
+    await tab.sees("h1", "Log in");
+    await logIn(tab, "ann", password);
+    await tab.sees("#identity", "ann");
+  };
+  await logIn(tab, "ann", password);
+  await tab.sees("#name", "app:1");
+  await tab.page.fill("#value", "typed");
+  await tab.click("Reload");
+  await tab.sees("dialog", "Discard your changes?");
+  await logInAgain();
+  await tab.click("Cancel");
+  assert.equal(await value(tab), "typed");
+  await tab.click("Save");
+  await tab.sees("#toast", "Saved");
+}
+
 exports["a monitor sees no keys, and a reader only its own"] = async (cluster, browser) => {
   await cluster.redis("SET app:1 visible", "SET secret hidden");
-  await cluster.kelp("user", "add", "ann", "--role", "admin");
+  const admin = await cluster.kelp("user", "add", "ann", "--role", "admin");
   const monitor = await cluster.kelp("user", "add", "monitor", "--role", "metrics");
   const reader = await cluster.kelp("user", "add", "app", "--role", "read", "--prefix", "app:");
   const tab = await browser.open(cluster.console, REFUSED);
@@ -52,4 +76,12 @@ exports["a monitor sees no keys, and a reader only its own"] = async (cluster, b
   assert.equal(await tab.role("button", "Save").count(), 0);
   await tab.press("Overview", "link");
   await tab.sees("h1", "No access to the status");
+
+  // A new tab learns the rights from the server.
+  const linked = await browser.open(link(cluster, "app:1"), REFUSED);
+  await linked.sees("#name", "app:1");
+  await linked.sees("#identity", "app");
+  assert.deepEqual(await linked.page.locator("#key button:visible").allTextContents(), ["Reload"]);
+  await browser.closeTabs();
+  await outlivesItsSession(cluster, browser, admin);
 };

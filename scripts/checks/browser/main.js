@@ -10,13 +10,16 @@ const { pictures } = require("./pictures");
 
 // The logins come last, because they turn authentication on.
 const CHECKS = [
-  "./loading", "./keys", "./tests/tree", "./tests/items", "./tests/commands", "./other_sites",
-  "./nodes", "./tests/events", "./tests/shards", "./logins",
+  "./loading", "./keys", "./tests/tree", "./tests/items", "./tests/editor", "./tests/reading",
+  "./tests/commands", "./tests/usage", "./other_sites", "./tests/overview", "./nodes",
+  "./tests/events", "./tests/shards", "./tests/hosts", "./logins",
 ].flatMap((file) => Object.entries(require(file)));
 
 async function main() {
   const { values, positionals } = parseArgs({
-    options: { screenshots: { type: "string" }, pictures: { type: "string" } },
+    options: {
+      screenshots: { type: "string" }, pictures: { type: "string" }, only: { type: "string", default: "" },
+    },
     allowPositionals: true,
   });
   const cluster = new Cluster(positionals[0] ?? path.join(__dirname, "../../../target/release/kelp"));
@@ -27,6 +30,7 @@ async function main() {
   try {
     await Promise.all([cluster.start(), browser.start()]);
     for (const [name, check] of values.pictures ? Object.entries(pictures(values.pictures)) : CHECKS) {
+      if (!name.match(values.only)) continue;
       const start = Date.now();
       console.log(name);
       await check(cluster, browser);

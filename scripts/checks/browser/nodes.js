@@ -77,8 +77,18 @@ exports["a halted leader is replaced, and resumes"] = async (cluster, browser) =
   await tab.press(`Halt ${halted}`);
   await tab.sees(`${card(halted)} .pill`, "Halted");
   await leaderOtherThan(tab, halted);
+  const id = halted.slice(1);
+  await tab.sees("#events", new RegExp(`node ${id} does not answer.*node ${id} was halted`));
+  const { now_ms: since } = await (await fetch(`${cluster.console}/api/v1/cluster?series=`)).json();
   await tab.press(`Resume ${halted}`);
   await awaitHealthy(tab, 3);
+
+  // The node has missed all heartbeats, and still names only itself.
+  const own = await browser.open(`http://${cluster.nodes[id - 1].http}/`);
+  await own.sees("#events", new RegExp(`node ${id} answers again.*node ${id} does not answer`));
+  const { events } = await (await fetch(`${own.page.url()}api/v1/cluster?series=`)).json();
+  const silences = events.filter(({ kind, at_ms }) => /down|unheard/.test(kind) && at_ms > since - 2000);
+  assert.deepEqual(silences.filter(({ kind, node }) => kind !== "down" || node !== Number(id)), []);
 };
 
 exports["a leader that is cut off is replaced, and heals"] = async (cluster, browser) => {
@@ -112,11 +122,13 @@ exports["the page of a stopped node links to the others"] = async (cluster, brow
 exports["nodes are started from the page when none runs"] = async (cluster, browser) => {
   const tab = await browser.open(cluster.console, UNAVAILABLE);
   await awaitHealthy(tab, 3);
-  await tab.press("Stop n1");
-  await tab.sees(`${card("n1")} .pill`, "Down");
-  await tab.press("Kill n2");
+  const leader = await leaderOtherThan(tab);
+  const followers = ["n1", "n2", "n3"].filter((name) => name !== leader);
+  await tab.press(`Kill ${followers[0]}`);
+  await tab.press(`Stop ${followers[1]}`);
   await tab.sees("h1", "No quorum");
-  await tab.press("Kill n3");
+  await tab.sees(`${card(leader)} .pill`, "No majority");
+  await tab.press(`Kill ${leader}`);
   await tab.sees("h1", "No answer");
   await tab.page.reload();
   for (const name of ["n1", "n2", "n3"]) await tab.press(`Start ${name}`);

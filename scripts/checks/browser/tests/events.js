@@ -3,6 +3,8 @@
 
 const assert = require("node:assert/strict");
 
+const { until } = require("../until");
+
 const story = async (tab) =>
   (await tab.page.locator("#events li span").allTextContents()).reverse();
 
@@ -19,6 +21,7 @@ exports["a kill is listed before its effects, and each effect once"] = async (cl
     await tab.press(`Kill n${id}`);
     await tab.sees("h1", "Degraded");
     await tab.sees("#nodes .pill", /Down for/);
+    await until("the effect", async () => (await since()).length > 1);
     assert.deepEqual(await since(), [`node ${id} was killed`, `node ${id} does not answer`]);
     await tab.press(`Start n${id}`);
     await tab.sees("h1", "Healthy");

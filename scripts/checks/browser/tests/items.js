@@ -3,9 +3,8 @@
 
 const assert = require("node:assert/strict");
 
-const { MARKUP, confirmed, openKeys, select } = require("./key_view");
+const { MARKUP, confirmed, inDialog, openKeys, select } = require("./key_view");
 
-const inDialog = (tab, name) => tab.page.locator("dialog").getByRole("button", { name });
 const rowButton = (tab, index) => tab.page.locator("#items tbody button").nth(index);
 
 /** Opens the dialog with a button, and fills its fields. */
@@ -45,22 +44,23 @@ exports["items of every type are added, edited and removed"] = async (cluster, b
 };
 
 exports["an item keeps its bytes, and overwrites no other change"] = async (cluster, browser) => {
-  await cluster.redis('HSET item/hash "\\xff" "a\\r\\n\\n"');
+  await cluster.redis('HSET item/hash "\\xff" "a\\r\\n\\x00"');
   const tab = await openKeys(cluster, browser, "item/", /status of 4(04|09|22)/);
   await select(tab, "item/hash");
   await tab.press(rowButton(tab, 0));
-  assert.equal(await tab.page.getByLabel("Value, in hex").inputValue(), "61 0d 0a 0a");
+  assert.equal(await tab.page.getByLabel("Value, in hex").inputValue(), "61 0d 0a 00");
   await tab.audit("item");
   await tab.page.keyboard.press("Escape");
   await change(tab, rowButton(tab, 0), ["62 0d"], "Save");
   assert.equal(await cluster.redis("HGETALL item/hash"), "\xff\nb\r");
 
-  await enter(tab, rowButton(tab, 0), ["63"]);
+  await enter(tab, rowButton(tab, 0), ["c"]);
   await cluster.redis('HSET item/hash "\\xff" other');
   await tab.press(inDialog(tab, "Save"));
-  await tab.sees("dialog", "the key was changed");
+  await tab.sees("dialog", "The item was changed");
   assert.equal(await cluster.redis("HVALS item/hash"), "other");
   await tab.press(inDialog(tab, "Cancel"));
+  await tab.press(inDialog(tab, "Discard"));
 
   await tab.press("New key");
   await tab.type("#new-name", "item/set");
@@ -70,6 +70,7 @@ exports["an item keeps its bytes, and overwrites no other change"] = async (clus
   await tab.press(inDialog(tab, "Add"));
   await tab.sees("dialog", "exists already");
   await tab.press(inDialog(tab, "Cancel"));
+  await tab.press(inDialog(tab, "Discard"));
   await change(tab, rowButton(tab, 0), [], "Remove", "with its last item");
   assert.equal(await cluster.redis("EXISTS item/set"), "0");
 };

@@ -21,6 +21,18 @@ async function openKeys(cluster, browser, prefix, expected) {
   return tab;
 }
 
+/** The address of the page that shows a key. */
+const link = (cluster, name, db = 0) =>
+  `${cluster.console}/#keys/${db}/${Buffer.from(name).toString("base64url")}`;
+
+async function openKey(cluster, browser, name, expected) {
+  const tab = await browser.open(link(cluster, name), expected);
+  await tab.sees("#name", name);
+  return tab;
+}
+
+const value = (tab) => tab.page.inputValue("#value");
+const inDialog = (tab, name) => tab.page.locator("dialog").getByRole("button", { name, exact: true });
 const names = (tab) => tab.page.locator("#names .mono").allTextContents();
 
 async function select(tab, name) {
@@ -37,4 +49,6 @@ async function confirmed(tab, message, steps) {
   await tab.sees("#toast", message);
 }
 
-module.exports = { MARKUP, confirmed, names, numbered, openKeys, select };
+module.exports = {
+  MARKUP, confirmed, inDialog, link, names, numbered, openKey, openKeys, select, value,
+};
