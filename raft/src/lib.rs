@@ -86,7 +86,8 @@ pub use kelp_state::{
 };
 #[doc(hidden)]
 pub use kelp_state::{
-    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, StateCounts, shard,
+    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, Sizes,
+    StateCounts, UsageDeadlines, UsageScope, shard,
 };
 pub use kelp_state::{
     CLOCK_FEATURES, COSTS_FEATURES, Divergence, EPOCH_FEATURES, EXACT_FEATURES, Epoch, Lineage,

@@ -61,6 +61,8 @@ mod sentinel;
 mod server;
 pub mod settings;
 #[doc(hidden)]
+pub mod shape;
+#[doc(hidden)]
 pub mod shard;
 mod sink;
 mod sort;

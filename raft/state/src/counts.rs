@@ -6,6 +6,7 @@
 //! - `exact` counts a [`KeyScope`] once. Later it looks up the keys of the `journal` in the view of
 //!   that count and in the new one.
 //! - `estimates` keeps `samples` of the rows in memory, and a read of them touches no disk.
+//! - `usage` finds the largest keys and the bytes by prefix, from those samples and from `largest`.
 //!
 //! The node calls [`CountUpkeep::step`] for the background work of both. For the same reason no put
 //! knows whether it leaves rows behind; `replaced` notes the keys where it may.
@@ -14,11 +15,13 @@ mod deleted_ranges;
 mod estimates;
 mod exact;
 mod journal;
+mod largest;
 mod replaced;
 mod sample;
 mod samples;
 mod scope;
 mod spans;
+mod usage;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -35,6 +38,7 @@ use journal::{Journal, Position};
 pub use estimates::Estimate;
 pub use samples::{DatabaseCounts, IndexSample, SlotCounts};
 pub use scope::KeyScope;
+pub use usage::{KeySize, PrefixSize, Sizes, UsageDeadlines, UsageScope};
 
 /// The counts of one replica's state.
 ///

@@ -39,8 +39,8 @@ pub use changes::in_segments::WholeChanges;
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Waiter, Watched};
 #[doc(hidden)]
 pub use counts::{
-    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, SlotCounts,
-    StateCounts,
+    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, KeySize,
+    PrefixSize, Sizes, SlotCounts, StateCounts, UsageDeadlines, UsageScope,
 };
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,

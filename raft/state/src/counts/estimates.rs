@@ -15,7 +15,7 @@ use super::deleted_ranges::DeletedRanges;
 use super::replaced::Replaced;
 use super::sample::ByHash;
 use super::samples::{
-    DatabaseCounts, IndexSample, Samples, SlotCounts, expiry_index_spans, hash_of,
+    DatabaseCounts, IndexSample, Samples, SlotCounts, UsageSample, expiry_index_spans, hash_of,
 };
 use super::spans::Spans;
 use super::{StateCounts, lock};
@@ -85,6 +85,11 @@ impl Estimates {
 
     pub(super) fn needs_upkeep(&self) -> bool {
         self.is_walk_wanted || self.walk.is_some()
+    }
+
+    /// The sample, and whether the state was read.
+    pub(super) fn sample_usage(&mut self) -> (UsageSample, bool) {
+        (self.samples.usage(), self.is_complete)
     }
 
     /// Notes a batch, and returns how many expired keys it removes or replaces.
@@ -172,6 +177,17 @@ impl StateCounts {
                 .needs_upkeep()
                 .then_some(estimates.finished_walk_count),
         }
+    }
+
+    /// Returns whether a walk is about to improve [`StateCounts::measure_usage`], and starts it.
+    pub fn awaits_walk_for_usage(&self) -> bool {
+        let mut estimates = lock(&self.estimates);
+        if estimates.walk.is_none() {
+            let lacks_largest = estimates.samples.want_largest();
+            estimates.is_walk_wanted |=
+                lacks_largest || !estimates.is_complete || estimates.samples.is_depleted();
+        }
+        estimates.needs_upkeep()
     }
 
     /// The keys of the sampled rows with the bytes that each stands for, and a view that has them.

@@ -92,6 +92,18 @@ impl<T> Sample<T> {
         })
     }
 
+    /// Like [`Sample::weighted`], with the size of each row between the two.
+    pub(super) fn sized(&self) -> impl Iterator<Item = (&T, u64, u64)> {
+        let sizes = self.rows.values().map(|row| u64::from(row.size));
+        let rows = self.weighted().zip(sizes);
+        rows.map(|((value, weight), size)| (value, size, weight))
+    }
+
+    /// The size that a small row stands for.
+    pub(super) fn resolution(&self) -> u64 {
+        1 << self.counted_shift.min(u64::BITS - 1)
+    }
+
     /// Notes a written row, and returns its value if it is kept. `new` makes the value of a new row,
     /// with the memory that it holds. The caller must then check [`Sample::is_overfull`].
     pub(super) fn put(

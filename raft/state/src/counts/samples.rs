@@ -1,15 +1,17 @@
 //! The samples of one state: of the keys of each database, of the bytes of all live rows, and of
-//! the expiry index.
+//! the expiry index. The largest keys are kept beside them.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
-use kelp_redis::layout::{owner_of, prefix_span, record_key};
-use kelp_redis::{DATABASE_COUNT, Span, has_field_deadlines};
+use kelp_redis::layout::{names_rows, owner_of, prefix_span, record_key};
+use kelp_redis::shape::bulk_of;
+use kelp_redis::{DATABASE_COUNT, Kind, Span, has_field_deadlines};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::deleted_ranges::DeletedRanges;
+use super::largest::Largest;
 use super::sample::Sample;
 use crate::model::{Deadline, ReplicatedTime};
 use crate::state::{EXPIRY, EXPIRY_DATE, RECORD, Record};
@@ -65,7 +67,10 @@ pub(super) struct Samples {
     databases: Vec<Keys>,
     bytes: Sample<SizedRow>,
     expiry_index: Sample<SizedRow>,
-    /// What these two have yet to drop. One pass over them serves many ranges.
+    largest: Largest,
+    /// Whether a reader waits for a walk to fill `largest` again.
+    is_largest_wanted: bool,
+    /// What these three have yet to drop. One pass over them serves many ranges.
     deleted: DeletedRanges,
 }
 
@@ -78,10 +83,61 @@ struct Keys {
     with_expiring_fields: Sample<()>,
 }
 
-struct SizedRow {
-    key: Box<[u8]>,
+pub(super) struct SizedRow {
+    pub(super) key: Box<[u8]>,
     /// The range deletes before its last write.
     range_count: u64,
+    form: Form,
+}
+
+/// What a record holds. It means nothing for other rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// All of a string, which can be megabytes.
+    String,
+    /// All of a small collection.
+    Collection,
+    /// The head of a collection or a string that has rows.
+    Head,
+}
+
+/// A copy of the sample of the rows, and of the largest keys.
+pub(super) struct UsageSample {
+    /// A record can be here twice, once from each.
+    pub(super) rows: Vec<UsageRow>,
+    /// The bytes that a small row stands for.
+    pub(super) resolution: u64,
+    /// A key of up to this bulk can be missing.
+    pub(super) floor: u64,
+}
+
+pub(super) struct UsageRow {
+    pub(super) key: Bytes,
+    pub(super) form: Form,
+    pub(super) size: u64,
+    /// The bytes that it stands for; 0 if it is one of the largest keys.
+    pub(super) weight: u64,
+    /// Its rank, if it is one of those.
+    pub(super) bulk: Option<u64>,
+}
+
+impl SizedRow {
+    pub(super) fn new(key: &[u8]) -> Self {
+        Self {
+            key: key.into(),
+            range_count: 0,
+            form: Form::Head,
+        }
+    }
+
+    fn note_write(&mut self, value: &[u8], range_count: u64) {
+        self.range_count = range_count;
+        self.form = match value.first() {
+            Some(kind) if *kind == Kind::String as u8 => Form::String,
+            _ if names_rows(value) => Form::Head,
+            _ => Form::Collection,
+        };
+    }
 }
 
 /// The number that stands for the engine's `key` in all samples.
@@ -104,12 +160,16 @@ impl Samples {
         value: Option<&Bytes>,
     ) -> Option<(Deadline, u128)> {
         match value {
-            Some(value) => self.put_row(hash, key, key.len() + value.len()),
+            Some(value) => self.put_row(hash, key, value),
             None => drop(self.sample_of(key).remove(hash)),
         }
         let [RECORD, database, ..] = *key else {
             return None;
         };
+        match value {
+            Some(record) => self.rank(hash, key, record),
+            None => self.largest.remove(hash),
+        }
         let database = database.min(DATABASE_COUNT);
         if self.databases.len() <= usize::from(database) {
             (self.databases).resize_with(usize::from(database) + 1, Keys::default);
@@ -148,6 +208,33 @@ impl Samples {
     pub(super) fn rows(&mut self) -> Vec<(Bytes, u64)> {
         self.drop_deleted();
         weighted_keys(&self.bytes).collect()
+    }
+
+    pub(super) fn usage(&mut self) -> UsageSample {
+        self.drop_deleted();
+        let copy = |row: &SizedRow, size, weight, bulk| UsageRow {
+            key: Bytes::copy_from_slice(&row.key),
+            form: row.form,
+            size,
+            weight,
+            bulk,
+        };
+        let sampled = self.bytes.sized().filter(|(_, _, weight)| *weight > 0);
+        let sampled = sampled.map(|(row, size, weight)| copy(row, size, weight, None));
+        let largest = self.largest.records();
+        let largest = largest.map(|own| copy(&own.row, own.size, 0, Some(own.bulk)));
+        UsageSample {
+            rows: sampled.chain(largest).collect(),
+            resolution: self.bytes.resolution(),
+            floor: self.largest.floor(),
+        }
+    }
+
+    /// Returns whether the largest keys need a walk, and lets the next one find them.
+    pub(super) fn want_largest(&mut self) -> bool {
+        self.drop_deleted();
+        self.is_largest_wanted = self.largest.is_depleted();
+        self.is_largest_wanted
     }
 
     /// The keys and values of the expiry index, and up to `count_max` of its rows at random.
@@ -233,6 +320,10 @@ impl Samples {
                 spans.push(records_of(database));
             }
         }
+        if std::mem::take(&mut self.is_largest_wanted) || self.bytes.is_depleted() {
+            self.largest.begin_refill();
+            spans = vec![prefix_span(vec![RECORD].into())];
+        }
         if self.expiry_index.is_depleted() {
             self.expiry_index.begin_refill();
             spans.extend(expiry_index_spans());
@@ -247,6 +338,7 @@ impl Samples {
     pub(super) fn end_refill(&mut self) {
         self.drop_deleted();
         self.bytes.count_at_shift();
+        self.largest.end_refill();
         self.expiry_index.count_at_shift();
         for keys in &mut self.databases {
             keys.lasting.count_at_shift();
@@ -255,24 +347,32 @@ impl Samples {
         }
     }
 
-    fn put_row(&mut self, hash: u64, key: &[u8], size: usize) {
+    fn put_row(&mut self, hash: u64, key: &[u8], value: &[u8]) {
         let narrow = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
         let range_count = self.deleted.count();
-        let new = || {
-            let row = SizedRow {
-                key: key.into(),
-                range_count,
-            };
-            (row, narrow(key.len()))
-        };
+        let new = || (SizedRow::new(key), narrow(key.len()));
         let sample = self.sample_of(key);
-        let Some(row) = sample.put(hash, narrow(size), new) else {
+        let Some(row) = sample.put(hash, narrow(key.len() + value.len()), new) else {
             return;
         };
-        row.range_count = range_count;
+        row.note_write(value, range_count);
         if sample.is_overfull() {
             self.drop_deleted();
             self.sample_of(key).shrink();
+        }
+    }
+
+    #[inline]
+    fn rank(&mut self, hash: u64, key: &[u8], record: &[u8]) {
+        let bulk = bulk_of(record).saturating_add(key.len() as u64);
+        let Some(ranked) = self.largest.put(hash, key, bulk) else {
+            return;
+        };
+        (ranked.size, ranked.bulk) = ((key.len() + record.len()) as u64, bulk);
+        ranked.row.note_write(record, self.deleted.count());
+        if self.largest.is_overfull() {
+            self.drop_deleted();
+            self.largest.shrink();
         }
     }
 
@@ -288,6 +388,7 @@ impl Samples {
             let is_live = |row: &SizedRow| self.deleted.last_of(&row.key) <= row.range_count;
             self.bytes.retain(is_live);
             self.expiry_index.retain(is_live);
+            self.largest.retain(is_live);
             self.deleted.clear();
         }
     }

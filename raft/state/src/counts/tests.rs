@@ -3,6 +3,7 @@
 mod estimates;
 mod exact;
 mod replaced;
+mod usage;
 
 use kelp_storage::IndexedBatch;
 
