@@ -12,3 +12,4 @@ pub(crate) mod slowlog;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod upgrade;
+pub(crate) mod usage;

@@ -13,7 +13,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Run nodes", "dev start config certs health kube"),
     (
         "Cluster",
-        "status top member leader shard upgrade slowlog doctor",
+        "status top usage member leader shard upgrade slowlog doctor",
     ),
     ("Users", "user auth audit login logout"),
     ("Move and save data", "import export backup restore"),
@@ -48,6 +48,7 @@ pub(super) fn other_name(error: &clap::Error) -> Option<String> {
         "set" => "`kelp put KEY VALUE` writes a key",
         "ls" | "list" | "keys" => "`kelp scan --keys-only` lists the keys, also with --prefix",
         "rm" | "delete" | "remove" => "`kelp del KEY` deletes a key",
+        "du" | "hotkeys" | "bigkeys" => "`kelp usage` shows the busiest and the largest keys",
         "version" => "`kelp --version` shows this program's, and `kelp status` that of each node",
         _ => return None,
     };
@@ -85,6 +86,7 @@ mod tests {
             ("ls", "scan"),
             ("keys", "scan"),
             ("rm", "del"),
+            ("hotkeys", "usage"),
             ("version", "--version"),
         ] {
             let hint = hint(&format!("kelp-0.3 {name} x")).unwrap();

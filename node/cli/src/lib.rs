@@ -30,7 +30,7 @@ mod verify;
 use access::{audit, auth, login, user};
 use base::Context;
 pub use base::{ClientArgs, OutputFormat};
-use cluster::{doctor, leader, member, shard, slowlog, status, top, upgrade};
+use cluster::{doctor, leader, member, shard, slowlog, status, top, upgrade, usage};
 use dashes::ParseError;
 use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, kube, rebuild, recover, restore, start};
@@ -138,6 +138,8 @@ enum Command {
     Logout(login::LogoutArgs),
     /// Show the live activity of each node
     Top(top::TopArgs),
+    /// Show the busiest keys, the largest keys and the bytes by prefix
+    Usage(usage::UsageArgs),
     /// Collect a diagnostic report, without keys or values
     Doctor(doctor::DoctorArgs),
     /// Show recent slow requests
@@ -244,6 +246,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Login(args) => login::log_in(args, context),
         Command::Logout(args) => login::log_out(&args, &context),
         Command::Top(args) => top::run(args, context),
+        Command::Usage(args) => usage::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
         Command::Slowlog(args) => slowlog::run(args, context),
         Command::Health(args) => health::run(&args, environment),

@@ -16,6 +16,7 @@ mod slots;
 pub(crate) mod slow;
 #[cfg(test)]
 mod tests;
+pub(crate) mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

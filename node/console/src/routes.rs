@@ -5,7 +5,7 @@
 use axum::http::Method;
 use kelp_redis::acl::Action;
 
-use crate::api::{Endpoint, Precondition, cluster, databases, keys, login, shards, slow};
+use crate::api::{Endpoint, Precondition, cluster, databases, keys, login, shards, slow, usage};
 
 /// The JSON API. Its requests pass the guard first.
 pub(crate) static ENDPOINTS: &[Endpoint] = &[
@@ -92,6 +92,12 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
         path: "/api/v1/databases",
         needs: Precondition::Right(Action::Scan),
         handler: |call| Box::pin(databases::get(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/usage",
+        needs: Precondition::Right(Action::Scan),
+        handler: |call| Box::pin(usage::get(call)),
     },
     Endpoint {
         method: Method::POST,

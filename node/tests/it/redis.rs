@@ -28,6 +28,7 @@ mod slot_rule;
 mod stuck;
 mod subscriber_counts;
 mod sync_modes;
+mod usage;
 mod users;
 pub(crate) mod wire;
 

@@ -16,7 +16,7 @@ const TOPICS: [(&str, &[&str]); 4] = [
     (
         "Cluster",
         &[
-            "status", "member", "leader", "shard", "upgrade", "top", "slowlog", "doctor",
+            "status", "member", "leader", "shard", "upgrade", "top", "usage", "slowlog", "doctor",
         ],
     ),
     ("Access", &["user", "auth", "audit", "certs"]),
@@ -86,8 +86,8 @@ pub(super) fn check_database(name: &str, database: u8) -> Result<(), Failure> {
 /// Whether the command may have sent a change.
 pub(super) fn may_change(name: &str) -> bool {
     let only_reading = [
-        "get", "ttl", "scan", "watch", "status", "top", "slowlog", "doctor", "audit", "export",
-        "backup",
+        "get", "ttl", "scan", "watch", "status", "top", "usage", "slowlog", "doctor", "audit",
+        "export", "backup",
     ];
     !only_reading.contains(&name)
 }

@@ -133,7 +133,7 @@ fn key(call: &Call) -> Result<(Bytes, Query), ApiError> {
 }
 
 /// Takes the parameter `name`, or `name64`.
-fn bytes(query: &mut Query, name: &str) -> Result<Option<Bytes>, ApiError> {
+pub(super) fn bytes(query: &mut Query, name: &str) -> Result<Option<Bytes>, ApiError> {
     match (query.bytes(name), base64url(query, &format!("{name}64"))?) {
         (Some(_), Some(_)) => Err(ApiError::bad_request(format!(
             "give either {name} or {name}64"

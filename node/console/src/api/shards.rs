@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use kelp_redis::cluster::SLOT_COUNT;
-use kelp_server::ports::administration::{ShardSlots, ShardsReport};
+use kelp_server::ports::administration::{ShardSlots, ShardsReport, SlotSummary};
 use serde::Serialize;
 
 use super::Call;
@@ -48,5 +48,11 @@ pub(crate) async fn slots(call: Call) -> Result<Response, ApiError> {
         round.state = shards.into_iter().map(ShardSlots::into_summary).collect();
         round.end();
     }
-    Ok(json_response(&BTreeMap::from([("shards", &round.state)])))
+    // The keys depend on the caller's rights, so they are no part of the round.
+    let mut shards = round.state.clone();
+    drop(round);
+    let slots = SlotSummary::busiest_slots(&shards);
+    let keys = (call.api.parts.services).busiest_keys_of(call.rights()?, slots, false);
+    SlotSummary::add_keys(&mut shards, &keys.await);
+    Ok(json_response(&BTreeMap::from([("shards", shards)])))
 }

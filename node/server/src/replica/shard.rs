@@ -10,6 +10,7 @@
 //! Each step follows from the replicated state and can be repeated, so the next leader continues.
 
 mod affected;
+mod busiest;
 mod calls;
 mod copy;
 mod message;
@@ -25,6 +26,7 @@ use std::sync::{Arc, Mutex};
 use kelp_raft::shard::Members;
 use kelp_raft::{GroupId, NodeId, PeerBus, Raft, Role};
 use kelp_storage::Seams;
+use tokio::sync::Semaphore;
 
 use super::proposer::Proposer;
 
@@ -44,6 +46,8 @@ pub(crate) struct Shards {
     pub(crate) seams: Seams,
     pub(crate) host: Host,
     pub(crate) requests: SlotRequests,
+    /// A node measures the sizes of keys for one caller at a time, so it takes one thread.
+    pub(crate) measuring: Arc<Semaphore>,
     pub(crate) affected: Affected,
     /// What the leader of a parent, or of a shard that rejoins, waits for.
     progress: Mutex<String>,
@@ -58,14 +62,18 @@ impl Shards {
         seams: Seams,
         host: Host,
     ) -> Arc<Self> {
-        let progress = Mutex::default();
+        let (progress, requests) = (
+            Mutex::default(),
+            SlotRequests::new(Arc::clone(&seams.clock)),
+        );
         Arc::new(Self {
             raft,
             bus,
             proposer,
             seams,
             host,
-            requests: SlotRequests::new(),
+            requests,
+            measuring: Arc::new(Semaphore::new(1)),
             affected: Affected::default(),
             progress,
             contacts: Mutex::default(),

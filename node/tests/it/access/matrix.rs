@@ -1,7 +1,7 @@
 //! Each operation for each kind of user, by password and by certificate.
 
 use bytes::BytesMut;
-use kelp_server::ports::administration::{ShardQuery, ShardRequest, SplitRequest};
+use kelp_server::ports::administration::{ShardQuery, ShardRequest, SplitRequest, UsageQuery};
 use kelp_wire::{
     Condition, Expiry, Opcode, Operation, Operations, Scan, ScanBound, SessionAction, Transaction,
     Watch, WriteOptions,
@@ -151,6 +151,19 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
             (
                 access(AccessRequest::ShardQuery(ShardQuery::Slots { shard: None })),
                 "mox",
+            ),
+            (
+                access(AccessRequest::ShardQuery(ShardQuery::SlotKeys {
+                    slots: vec![1],
+                    recent: true,
+                })),
+                "mox",
+            ),
+            (
+                access(AccessRequest::ShardQuery(ShardQuery::Usage(
+                    UsageQuery::default(),
+                ))),
+                "rwx",
             ),
             (
                 access(AccessRequest::ShardQuery(ShardQuery::Options { shard: 0 })),

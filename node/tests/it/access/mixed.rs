@@ -53,7 +53,7 @@ async fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
         assert!(named.iter().all(|name| text.contains(name)), "{text}");
     };
     let older = [older[0].as_str(), older[1].as_str()];
-    for command in ["user add app --role read", "certs revoke 0x0af2"] {
+    for command in ["user add app --role read", "certs revoke 0x0af2", "usage"] {
         check(command, older, older);
     }
     let members = ["node 1 (n1) runs an older", "node 2 (n2) runs an older"];

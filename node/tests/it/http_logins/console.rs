@@ -3,6 +3,7 @@
 mod cluster;
 mod dev;
 mod keys;
+mod usage;
 
 use kelp_test_kit::redis_line;
 

@@ -65,6 +65,43 @@ fn cluster_mode(cluster: &TestCluster, at: usize) -> Wire {
 }
 
 #[test]
+fn the_usage_covers_all_shards_and_counts_a_relayed_request_once() {
+    use serde_json::json;
+    use usage::{columns, usage};
+
+    let (mut cluster, mut plain) = undivided();
+    plain.check("MSET p:{a} 1 p:{b} 22", "OK");
+    suspend(&mut cluster);
+    commit(&mut cluster);
+    plain.check("GET p:{a}; GET p:{a}; GET p:{a}; GET p:{b}", "1; 1; 1; 22");
+    let through = |at: usize| {
+        format!(
+            "--prefix p: --endpoints {}",
+            cluster.nodes[at].member.client
+        )
+    };
+    let lines = [through(0), through(1)];
+    for options in &lines {
+        let report = usage(&cluster, options);
+        let busiest = columns(&report["busiest"], &["key", "shard", "requests"]);
+        assert_eq!(busiest, json!([["p:{a}", 1, 3], ["p:{b}", 0, 2]]));
+        let largest = columns(&report["largest"], &["key", "shard"]);
+        assert_eq!(largest, json!([["p:{b}", 0], ["p:{a}", 1]]));
+        assert_eq!(
+            columns(&report["prefixes"], &["keys", "exact"]),
+            json!([[2, true]])
+        );
+    }
+    cluster.kill(1);
+    let kelp = cluster.kelp().with_long_timeout();
+    kelp.check(
+        &format!("usage {}", lines[0]),
+        3,
+        "no node of shard 1 has measured",
+    );
+}
+
+#[test]
 fn the_cluster_mode_port_serves_its_own_slots_and_redirects_the_others() {
     let (mut cluster, mut plain) = undivided();
     plain.check(

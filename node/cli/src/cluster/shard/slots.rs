@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::HumanBytes;
-use kelp_command::{Exit, Failure, block_on};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::ports::administration::{
     ShardQuery, ShardSlots, SlotRange, SlotSummary, SlotUsage,
@@ -15,13 +15,15 @@ use tokio::time::sleep;
 use super::query;
 use super::routing::ShardChoice;
 use crate::base::connection::Target;
-use crate::base::output::{print, table};
+use crate::base::output::{print, printable, table};
 use crate::base::{ClientArgs, Context};
+use crate::cluster::usage::shown;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The figures come from samples in memory, so they take the same time for any amount of data. Keys and
-bytes are exact up to 7,000 rows. Exit code 3: a shard does not answer.
+bytes are exact up to 7,000 rows. The busiest keys of the busiest slots are named if you may list
+them; `kelp usage` shows more about keys. Exit code 3: a shard does not answer.
 
 Examples:
   kelp shard slots --over 10s
@@ -52,9 +54,18 @@ pub(super) fn run(args: SlotsArgs, context: Context<'_>) -> Result<Exit, Failure
         since(&before, measure(&target, args.choice.shard).await?)
     })?;
     let have_answered = shards.iter().all(|shard| shard.has_answered);
-    let report = Report {
-        shards: shards.into_iter().map(ShardSlots::into_summary).collect(),
-    };
+    let mut shards: Vec<_> = shards.into_iter().map(ShardSlots::into_summary).collect();
+    let (slots, recent) = (SlotSummary::busiest_slots(&shards), args.over.is_some());
+    if !slots.is_empty() {
+        match block_on(query::<Vec<_>>(
+            &target,
+            ShardQuery::SlotKeys { slots, recent },
+        )) {
+            Ok(keys) => SlotSummary::add_keys(&mut shards, &keys),
+            Err(failure) => terminal::message(format!("no key is named: {}", failure.message)),
+        }
+    }
+    let report = Report { shards };
     print(target.output, &report, || {
         report
             .shards
@@ -157,5 +168,14 @@ fn text(summary: &SlotSummary) -> String {
     } else {
         String::new()
     };
-    format!("shard {}\n{figures}{}", shard.shard, footnotes(shard))
+    let keys = summary
+        .busiest_keys
+        .chunk_by(|one, next| one.slot == next.slot);
+    let keys = keys.map(|keys| {
+        let names = keys.iter().map(|own| printable(&shown(&own.name.key)));
+        let names = names.collect::<Vec<_>>().join(", ");
+        format!("the busiest keys of slot {}: {names}\n", keys[0].slot)
+    });
+    let keys: String = keys.collect();
+    format!("shard {}\n{figures}{keys}{}", shard.shard, footnotes(shard))
 }

@@ -1,6 +1,7 @@
-//! Adds a request to the sample for `kelp shard slots`.
+//! Adds a request to the sample for `kelp shard slots` and `kelp usage`.
 
 use kelp_redis::command::Command;
+use kelp_redis::table::Flag;
 use kelp_wire::{ExtendedRequest, Operations, Request};
 
 use super::needs::database_of;
@@ -17,35 +18,33 @@ pub(super) fn sample(
     } = request
     {
         let commands = commands.to_vec();
-        let key = commands.iter().find_map(|words| {
-            Command::resolve(words)
-                .ok()?
-                .keys_of(words)
-                .into_iter()
-                .next()
+        let keys = commands.iter().filter_map(|words| {
+            let command = Command::resolve(words).ok()?;
+            (!command.has(Flag::PubSub)).then(|| command.keys_of(words))
         });
-        sampler.add(requests, key.map(|key| (*database, &key[..])));
+        let keys: Vec<_> = keys.flatten().map(|key| &key[..]).collect();
+        sampler.add(requests, *database, &keys);
+    } else if let Some(plain) = request.plain()
+        && let Some(database) = database_of(&plain)
+    {
+        sampler.add(requests, database, &keys_of(&plain));
     } else {
-        let plain = request.plain();
-        let key = plain
-            .as_ref()
-            .and_then(|plain| database_of(plain).zip(first_key(plain)));
-        sampler.add(requests, key);
+        sampler.add(requests, 0, &[]);
     }
 }
 
-fn first_key<'a>(request: &'a Request<'a>) -> Option<&'a [u8]> {
-    let of_steps = |steps: Operations<'a>| steps.steps().next().map(|step| step.bytes().0);
+fn keys_of<'a>(request: &'a Request<'a>) -> Vec<&'a [u8]> {
+    let of_steps = |steps: Operations<'a>| steps.steps().map(|step| step.bytes().0);
     match *request {
-        Request::Batch { operations, .. } => of_steps(operations),
+        Request::Batch { operations, .. } => of_steps(operations).collect(),
         Request::Txn { transaction, .. } => {
-            let compared = transaction
-                .comparisons()
-                .next()
-                .map(|compared| compared.key);
-            compared.or_else(|| of_steps(transaction.then))
+            let compared = transaction.comparisons().map(|compared| compared.key);
+            let mut keys: Vec<_> = compared.chain(of_steps(transaction.then)).collect();
+            // Most compare the key that they write.
+            keys.dedup();
+            keys
         }
-        Request::Scan(_) | Request::Watch(_) => None,
-        _ => Some(request.key()),
+        Request::Scan(_) | Request::Watch(_) => Vec::new(),
+        _ => vec![request.key()],
     }
 }

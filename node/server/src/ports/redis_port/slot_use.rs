@@ -1,5 +1,5 @@
-//! How connections use the hash slots: the sample for `kelp shard slots`, and the pipelines and
-//! caches that `kelp shard check` reports.
+//! How connections use the hash slots: the sample for `kelp shard slots` and `kelp usage`, and the
+//! pipelines and caches that `kelp shard check` reports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,9 +32,19 @@ pub(crate) struct SlotUse {
 
 #[cold]
 pub(super) fn sample(parts: &mut Parts, command: &Command, arguments: &Arguments<'_>) {
-    let key = first_key(&parts.connection, command, arguments);
+    let requests = &parts.context.replica().shards.requests;
     let sampler = &mut parts.replies.recorder.slot_use.sampler;
-    sampler.add(&parts.context.replica().shards.requests, key);
+    match first_key(&parts.connection, command, arguments) {
+        None => sampler.add(requests, 0, &[]),
+        Some((database, key)) if matches!(command.keys, Keys::OneKey) => {
+            sampler.add(requests, database, &[key]);
+        }
+        Some((database, _)) => {
+            let keys = command.keys_of(arguments.words()).into_iter();
+            let keys: Vec<_> = keys.map(|key| &key[..]).collect();
+            sampler.add(requests, database, &keys);
+        }
+    }
 }
 
 /// Notes a command, if a check runs.

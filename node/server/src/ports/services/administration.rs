@@ -20,6 +20,9 @@ use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit, audit_p
 use crate::ports::connections::VisibleKeys;
 
 pub use super::shards::{
+    BusyKey, KeyName, LargeKey, PrefixUsage, SlotKey, Total, Usage, UsageQuery,
+};
+pub use super::shards::{
     CHECK_TIME_MAX, DatabaseSize, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit,
     ShardLoad, ShardNode, ShardQuery, ShardRequest, ShardSlots, ShardsReport, SlotRange,
     SlotRuleReport, SlotSummary, SlotUsage, SplitRequest,

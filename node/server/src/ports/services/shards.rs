@@ -10,6 +10,7 @@ mod report;
 mod slots;
 mod split;
 mod split_request;
+mod usage;
 
 pub(crate) use admission::change_members;
 pub use backup::ExpectedShard;
@@ -26,3 +27,4 @@ pub(crate) use split::{execute as execute_split, map_of};
 pub use split_request::{
     ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest,
 };
+pub use usage::{BusyKey, KeyName, LargeKey, PrefixUsage, SlotKey, Total, Usage, UsageQuery};

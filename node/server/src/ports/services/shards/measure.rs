@@ -192,7 +192,8 @@ async fn databases_of(service: &MemberService, shard: GroupId) -> Option<Databas
         .shards
         .find(shard, &|report| report.leader.is_some())
         .await?;
-    let answer = Question::Databases.ask(service, NodeId::new(found.node), DATABASES_TIME_MAX);
+    let question = Question::Databases;
+    let answer = question.ask(service, NodeId::new(found.node), DATABASES_TIME_MAX);
     serde_json::from_str(&answer.await?).ok()
 }
 

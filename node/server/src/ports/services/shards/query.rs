@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::question::Question;
 use super::split::check_plan;
+use super::usage::UsageQuery;
 use crate::access::{AccessError, Actor};
 use crate::ports::services::Services;
 use crate::ports::services::administration::json;
@@ -49,13 +50,23 @@ pub enum ShardQuery {
         /// Skips all but this many of the newest records.
         last_count: Option<u64>,
     },
+    /// Returns the [`Usage`](super::Usage) of the keys that the user may list.
+    Usage(UsageQuery),
+    /// Returns a list of [`SlotKey`](super::SlotKey), with only the keys that the user may list.
+    SlotKeys {
+        /// The slots whose busiest keys are wanted.
+        slots: Vec<u16>,
+        /// Whether the requests are those of the last minute, or those since the nodes started.
+        recent: bool,
+    },
 }
 
 impl ShardQuery {
     /// The right that it needs.
     pub(crate) fn action(&self) -> Action {
         match self {
-            Self::Slots { .. } => Action::Status,
+            Self::Slots { .. } | Self::SlotKeys { .. } => Action::Status,
+            Self::Usage(_) => Action::Scan,
             Self::Options { .. } | Self::TrySplit { .. } => Action::Members,
             Self::Audit { .. } => Action::Audit,
         }
@@ -69,8 +80,11 @@ pub(crate) async fn execute(
     query: ShardQuery,
 ) -> Result<String, AccessError> {
     let (service, action) = (&services.members, query.action());
-    // As `status`, the slots are checked on arrival, and need no majority.
-    if !matches!(query, ShardQuery::Slots { .. }) {
+    // As `status`, the figures are checked on arrival, and need no majority.
+    if !matches!(
+        query,
+        ShardQuery::Slots { .. } | ShardQuery::SlotKeys { .. } | ShardQuery::Usage(_)
+    ) {
         let check = |rights: &Rights| rights.check(action);
         services.port.access.authorize(actor, &check).await?;
     }
@@ -94,6 +108,18 @@ pub(crate) async fn execute(
                 own.slots.start.into()..own.slots.end.into()
             });
             Ok(json(&services.measure_slots(slots).await))
+        }
+        ShardQuery::Usage(query) => {
+            query.check().map_err(AccessError::Invalid)?;
+            let rights = services.port.access.rights_of(actor)?;
+            Ok(json(&services.measure_usage(&rights, &query).await))
+        }
+        ShardQuery::SlotKeys { mut slots, recent } => {
+            slots.truncate(SLOT_COUNT);
+            let rights = services.port.access.rights_of(actor)?;
+            Ok(json(
+                &services.busiest_keys_of(&rights, slots, recent).await,
+            ))
         }
         ShardQuery::Options { shard } => {
             let answers = Question::Options
@@ -124,7 +150,8 @@ pub(crate) async fn execute(
                 .find(GroupId::new(shard), &ShardReport::leads)
                 .await;
             let leader = NodeId::new(leader.ok_or_else(|| silent(shard))?.node);
-            let page = Question::Audit { first, last_count }.ask(service, leader, PAGE_TIME_MAX);
+            let question = Question::Audit { first, last_count };
+            let page = question.ask(service, leader, PAGE_TIME_MAX);
             page.await.ok_or_else(|| silent(shard))
         }
     }

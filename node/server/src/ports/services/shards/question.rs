@@ -9,6 +9,7 @@ use kelp_raft::shard::Members;
 use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 
+use super::usage::{self, Selection};
 use super::{measure, report};
 use crate::access::audit_page_in_time;
 use crate::base::task;
@@ -19,7 +20,7 @@ use crate::replica::shard::Shards;
 /// The time for an answer from memory. It is below the deadline of a Redis command.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(1_500);
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Question {
     /// The number is always 1.
@@ -35,6 +36,15 @@ pub(super) enum Question {
         first: u64,
         last_count: Option<u64>,
     },
+    BusiestKeys {
+        selection: Selection,
+        slots: Option<Vec<u16>>,
+        recent: bool,
+    },
+    KeySizes {
+        selection: Selection,
+        limit: u8,
+    },
 }
 
 /// This node's answer; `None` if the request is another one.
@@ -46,7 +56,7 @@ pub(crate) async fn answer_peer(shards: &Shards, request: &[u8]) -> Option<Answe
 impl Question {
     /// The JSON that `node` answers, which may be this node.
     pub(super) async fn ask(
-        self,
+        &self,
         service: &MemberService,
         node: NodeId,
         time_max: Duration,
@@ -55,7 +65,7 @@ impl Question {
             self.answer(&service.shards).await
         } else {
             service
-                .ask_peer(node, json(&self).into(), time_max)
+                .ask_peer(node, json(self).into(), time_max)
                 .await
                 .ok()?
         };
@@ -64,7 +74,7 @@ impl Question {
 
     /// The answers of `members`, in their order.
     pub(super) async fn ask_all(
-        self,
+        &self,
         service: &MemberService,
         members: &Members,
     ) -> Vec<Option<String>> {
@@ -75,8 +85,8 @@ impl Question {
         task::join_few(asked).await
     }
 
-    async fn answer(self, shards: &Shards) -> Answer {
-        let text = match self {
+    async fn answer(&self, shards: &Shards) -> Answer {
+        let text = match *self {
             Self::SlotRule(_) => json(&report::own_findings(shards)),
             Self::Slots { first, end } => json(&measure::own_slots(shards, first..end).await),
             Self::Databases => json(&measure::own_databases(shards)),
@@ -89,6 +99,21 @@ impl Question {
                     Err(_) => return Answer::new(Status::Unavailable, "the records were not read"),
                 }
             }
+            Self::BusiestKeys {
+                ref selection,
+                ref slots,
+                recent,
+            } => match usage::own_requests(shards, selection, slots.as_deref(), recent) {
+                Some(requests) => json(&requests),
+                None => return Answer::new(Status::BadRequest, "the rules are not understood"),
+            },
+            Self::KeySizes {
+                ref selection,
+                limit,
+            } => match usage::own_sizes(shards, selection, limit).await {
+                Some(sizes) => json(&sizes),
+                None => return Answer::new(Status::Unavailable, "the keys were not measured"),
+            },
         };
         Answer::new(Status::Ok, text)
     }

@@ -7,6 +7,8 @@ use std::ops::RangeInclusive;
 use kelp_seams::ColdSort;
 use serde::{Deserialize, Serialize};
 
+use super::SlotKey;
+
 /// The ranges of a summary. With even data, each has hundreds of sampled rows.
 const RANGE_COUNT: u16 = 8;
 
@@ -82,6 +84,8 @@ pub struct SlotSummary {
     pub largest: Vec<SlotUsage>,
     /// The slots with the most requests.
     pub busiest: Vec<SlotUsage>,
+    /// The busiest keys of those, as far as the user may list them.
+    pub busiest_keys: Vec<SlotKey>,
     /// See [`ShardSlots::halving_slot`].
     pub halving_slot: Option<u16>,
     /// What limits the figures, as sentences for the operator.
@@ -168,6 +172,7 @@ impl ShardSlots {
             ranges: ranges.collect(),
             largest: self.top(|usage| usage.bytes),
             busiest: self.top(|usage| usage.requests),
+            busiest_keys: Vec::new(),
             halving_slot: self.halving_slot(),
             notes: self.notes(),
             measured: self,
@@ -180,6 +185,24 @@ impl ShardSlots {
         slots.cold_sort_by_key(|usage| Reverse(figure(usage)));
         slots.truncate(TOP_COUNT);
         slots
+    }
+}
+
+impl SlotSummary {
+    /// The busiest slots of all these shards.
+    pub fn busiest_slots(shards: &[Self]) -> Vec<u16> {
+        let busiest = shards.iter().flat_map(|shard| &shard.busiest);
+        busiest.map(|usage| usage.slot).collect()
+    }
+
+    /// Gives each shard the keys of its busiest slots.
+    pub fn add_keys(shards: &mut [Self], keys: &[SlotKey]) {
+        for shard in shards {
+            for usage in &shard.busiest {
+                let own = keys.iter().filter(|key| key.slot == usage.slot);
+                shard.busiest_keys.extend(own.cloned());
+            }
+        }
     }
 }
 
