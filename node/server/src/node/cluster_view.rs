@@ -175,7 +175,7 @@ fn no_leader_text(own: NodeId, members: &BTreeMap<NodeId, Member>, peers: &[Peer
     let (missing_count, voter_count, names) = (missing.len(), voters.len(), missing.join(", "));
     format!(
         "no leader: {missing_count} of {voter_count} voters do not answer: {names}; \
-         {majority} are needed, start one of them"
+         {majority} are needed, start one of them or repair the network"
     )
 }
 
@@ -305,7 +305,7 @@ mod tests {
         assert_eq!(
             text(&[health(2, stale)]),
             "no leader: 2 of 3 voters do not answer: b (node 2, b:4801), c (node 3, c:4801); \
-             2 are needed, start one of them"
+             2 are needed, start one of them or repair the network"
         );
         assert_eq!(
             no_leader_text(NodeId::new(1), &BTreeMap::new(), &[]),
