@@ -1,6 +1,7 @@
 //! Applies archived entries to a restored state, up to a point in time.
 
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_state::internal::{collection_prefix_bytes, is_entry};
@@ -13,6 +14,11 @@ use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
 use super::archive::ENTRY_REVISIONS;
 use super::restore::RestoreError;
 use super::shard::convert::child_records;
+
+/// Longer than a usual flush.
+const STALL_CHECK_PAUSE: Duration = Duration::from_secs(5);
+/// Ten minutes. A compaction that takes longer has no disk space.
+const STALL_CHECKS_MAX: usize = 120;
 
 /// The last change that a restore keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,7 +162,14 @@ impl Replay {
         self.keyspace.on_room(Box::new(move || {
             let _receiver_waits = sender.send(());
         }));
-        ended.recv().map_err(|_| StorageError::Closed)
+        for _ in 0..STALL_CHECKS_MAX {
+            match ended.recv_timeout(STALL_CHECK_PAUSE) {
+                // On a full disk the stall would never end. This reports the next flush that fails.
+                Err(RecvTimeoutError::Timeout) => self.keyspace.flush_and_wait()?,
+                ended => return ended.map_err(|_| StorageError::Closed),
+            }
+        }
+        Err(StorageError::Stalled)
     }
 }
 
