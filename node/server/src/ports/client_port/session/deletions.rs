@@ -51,6 +51,11 @@ impl DeletionAudit<'_> {
 
     pub(super) fn note_bulk_delete(self, mark: RequestMark, what: &str) -> RequestMark {
         self.port.access.note_deletion(self.gate.actor(), what);
+        self.log_bulk_delete(mark)
+    }
+
+    /// Like `note_bulk_delete`, without an audit record.
+    pub(super) fn log_bulk_delete(self, mark: RequestMark) -> RequestMark {
         tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client deletes many keys");
         RequestMark {
             is_major: true,

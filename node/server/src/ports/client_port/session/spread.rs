@@ -23,7 +23,7 @@ use crate::ports::connections::scan::ScanJob;
 use crate::ports::failure::Failure;
 use crate::ports::relay::{Origin, Spread};
 use crate::ports::services::Services;
-use crate::ports::shard::SHARED_ALONE;
+use crate::ports::shard::{SHARED_ALONE, is_flush};
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::replica::shard::{ShardError, TableChange};
 
@@ -94,7 +94,12 @@ impl AllShards<'_> {
         };
         if let Some((inner, _)) = bulk_delete(command, &words) {
             let what = format!("{} in database {database}", inner.name);
-            mark = self.audit.note_bulk_delete(mark, &what);
+            // Each shard writes its own record of a flush. A second one would take its revision.
+            mark = if is_flush(command) && self.audit.port.access.has_flush_ids() {
+                self.audit.log_bulk_delete(mark)
+            } else {
+                self.audit.note_bulk_delete(mark, &what)
+            };
         }
         let spread = Spread {
             identity: options
