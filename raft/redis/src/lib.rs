@@ -88,8 +88,8 @@ pub use event::{Class, Event};
 pub use glob::Glob;
 pub use keys::listing::{STORED_CURSOR_BITS, stored_cursor};
 pub use keys::staging::{
-    Findings, find_orphans, inspect_collections, is_short_store, orphans_of, staged_targets,
-    visit_collections,
+    Findings, find_orphans, inspect_collections, is_short_store, orphans_of, restore_step,
+    staged_targets, visit_collections,
 };
 pub use layout::{Deadline, Kind, Value};
 #[doc(hidden)]

@@ -42,7 +42,7 @@ pub use file::{NO_ARRAYS, NO_PATH_HASHES, RdbFile, Section};
 pub use joined::JoinedFile;
 pub use payload::encode_payload;
 pub use selection::{DataKinds, Selection};
-pub use split::{PAYLOAD_TOO_LARGE, bytes_of_one_part, split_payload};
+pub use split::{PAYLOAD_TOO_LARGE, PartCutter, bytes_of_one_part, split_payload};
 pub use value::{Format, NO_MEMBER_TTLS};
 pub use writer::{RdbOptions, RdbPiece, RdbTotals, RdbWriter};
 

@@ -74,6 +74,15 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     transfer_step(context, &transfer, state)
 }
 
+/// The row of `kelp.stage`, if these arguments are a step of RESTORE. Of all internal commands, a
+/// client may send only that (docs/adr/0102).
+#[doc(hidden)]
+pub fn restore_step(arguments: &[Bytes]) -> Option<&'static Command> {
+    let command = Command::resolve_any(arguments).ok()?;
+    let (wrapped, _) = command.wrapped(arguments)?;
+    (command.name == "kelp.stage" && wrapped.extras.staged_payload.is_some()).then_some(command)
+}
+
 /// The keys that the steps of a command change, each with its database. An invalid command has none.
 #[doc(hidden)]
 pub fn staged_targets(database: u8, arguments: &[Bytes]) -> Vec<(u8, &Bytes)> {

@@ -6,6 +6,7 @@ use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_redis::command::Command;
+use kelp_redis::restore_step;
 use kelp_redis::shard::needs_map;
 use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
 
@@ -33,6 +34,10 @@ pub(super) fn check(
                 ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
             };
             rights.check_request_in(*database, &request)?;
+            // Apply trusts the state of a step, so a wrong one can leave a malformed key.
+            if matches!(&request.commands[..], [only] if restore_step(only).is_some()) {
+                rights.check_all_keys(Action::Set, KeyAccess::Write)?;
+            }
             if *database != 0 {
                 rights.check_named_database(*database)?;
             }

@@ -7,7 +7,7 @@ use kelp_raft::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::table::{Flag, Handler};
-use kelp_redis::{DATABASE_COUNT, Error, Request};
+use kelp_redis::{DATABASE_COUNT, Error, PARTS_FEATURES, Request, restore_step};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{RequestMark, Session};
@@ -73,7 +73,9 @@ impl Session {
         }
         let calls = || specs.iter().zip(&request.commands);
         let missing = calls().filter_map(|(spec, words)| admission.missing_features(spec, words));
-        if let Some(needed) = missing.max() {
+        let is_early_step = admission.features < PARTS_FEATURES
+            && specs.iter().any(|spec| spec.has(Flag::Internal));
+        if let Some(needed) = missing.max().max(is_early_step.then_some(PARTS_FEATURES)) {
             let text = format!(
                 "Redis writes need feature version {needed}, which starts once all members \
                  are upgraded and reachable"
@@ -122,6 +124,12 @@ pub(super) fn resolve(
         return Err(format!(
             "Redis commands need a database below {DATABASE_COUNT}"
         ));
+    }
+    // Alone, because the revision of its request becomes the id of its rows (docs/adr/0102).
+    if let [only] = commands
+        && let Some(step) = restore_step(only)
+    {
+        return Ok(vec![step]);
     }
     let specs = commands
         .iter()

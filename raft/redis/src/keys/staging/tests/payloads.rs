@@ -99,3 +99,16 @@ fn a_group_and_its_consumer_continue_in_the_next_part() {
         server.run("xtrim a maxlen 0");
     }
 }
+
+#[test]
+fn a_client_may_send_only_the_steps_of_restore() {
+    for (line, is_allowed) in [
+        ("kelp.stage '' restore b 0 x", true),
+        ("kelp.stage '' restore b", false),
+        ("kelp.stage '' rename a b", false),
+        ("kelp.once id restore b 0 x", false),
+        ("kelp.reclaim x", false),
+    ] {
+        assert_eq!(restore_step(&split(line)).is_some(), is_allowed, "{line}");
+    }
+}
