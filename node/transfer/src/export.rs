@@ -25,6 +25,7 @@ use crate::destination::{Destination, OutputPath};
 use crate::import::progress::count;
 use crate::record::Format;
 
+pub(crate) mod head;
 mod lines;
 mod losses;
 mod output;

@@ -25,6 +25,7 @@ mod pipeline;
 pub mod progress;
 mod redis;
 mod repeats;
+pub mod undo;
 
 use opened::Opened;
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};

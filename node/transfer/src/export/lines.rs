@@ -1,10 +1,10 @@
 //! Merges the keys of all shards in order, and writes them as tsv or jsonl.
 
-use bytes::Bytes;
 use kelp_command::{Failure, terminal};
 use kelp_redis::Kind;
-use kelp_redis::rdb::{self, Element, LONG_STRING_PROPERTY, RdbError, RdbFile, Section};
+use kelp_redis::rdb::{Element, RdbError, RdbFile};
 
+use super::head::Head;
 use super::output::Output;
 use super::parts::PartWriter;
 use super::source::Pieces;
@@ -22,17 +22,6 @@ pub(super) struct Lines<'a> {
     /// An earlier attempt has written the functions, and the keys up to this one.
     after: Option<(u8, Vec<u8>)>,
     output: &'a mut Output,
-}
-
-/// A key whose value is the next thing in its file.
-pub(super) struct Head {
-    pub(super) database: u8,
-    pub(super) key: Bytes,
-    pub(super) expires_ms: Option<u64>,
-    /// A string is in parts only if it is longer than a value may be.
-    pub(super) kind: Kind,
-    is_in_parts: bool,
-    format: rdb::Format,
 }
 
 impl<'a> Lines<'a> {
@@ -70,41 +59,14 @@ impl<'a> Lines<'a> {
 
     /// Writes the functions on the way. Only shard 0 has them, before its keys.
     fn next_head(&mut self, file: &mut File<'_>) -> Result<Option<Head>, Failure> {
-        let mut is_long_string = false;
-        while let Some(section) = file.next_section()? {
-            match section {
-                Section::Key {
-                    key,
-                    expires_at,
-                    format,
-                } => {
-                    let database = file.database().try_into();
-                    return Ok(Some(Head {
-                        database: database.map_err(|_| RdbError::Malformed("database"))?,
-                        key,
-                        expires_ms: expires_at,
-                        kind: if is_long_string {
-                            Kind::String
-                        } else {
-                            format.kind
-                        },
-                        is_in_parts: format.kind != Kind::String,
-                        format,
-                    }));
-                }
-                Section::Function(_) if self.format == Format::Tsv => {
-                    self.output.buffered.omitted.functions += 1;
-                }
-                Section::Function(_) if self.after.is_some() => {}
-                Section::Function(source) => {
-                    function::encode(&source, &mut self.output.bytes);
-                    self.output.buffered.records += 1;
-                }
-                Section::Property(name, _) => is_long_string = name == LONG_STRING_PROPERTY,
-                _ => return Err(RdbError::Malformed("section of an export").into()),
+        Head::next(file, &mut |source| {
+            if self.format == Format::Tsv {
+                self.output.buffered.omitted.functions += 1;
+            } else if self.after.is_none() {
+                function::encode(source, &mut self.output.bytes);
+                self.output.buffered.records += 1;
             }
-        }
-        Ok(None)
+        })
     }
 
     fn write_key(&mut self, head: &Head, file: &mut File<'_>) -> Result<(), Failure> {
@@ -159,11 +121,5 @@ impl<'a> Lines<'a> {
             terminal::message(format!("the {kind} '{key}' is omitted"));
         }
         false
-    }
-}
-
-impl Head {
-    fn position(&self) -> (u8, &[u8]) {
-        (self.database, &self.key)
     }
 }

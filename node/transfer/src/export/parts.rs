@@ -5,7 +5,7 @@ use kelp_command::Failure;
 use kelp_redis::ConsumerImage;
 use kelp_redis::rdb::Element;
 
-use super::lines::Head;
+use super::head::Head;
 use super::output::Output;
 use crate::record::collection::{self, Part};
 

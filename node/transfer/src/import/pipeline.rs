@@ -27,24 +27,30 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     records: Vec<(Record, u64)>,
+    bytes: usize,
 }
 
 impl Batch {
     /// Reads up to a full batch. Also returns the error that stopped reading, if any.
     pub(super) fn read<R: BufRead>(reader: &mut RecordReader<R>) -> (Self, Option<ReadError>) {
         let mut batch = Self::default();
-        let mut bytes = 0;
-        while batch.records.len() < BATCH_RECORDS_MAX && bytes < BATCH_BYTES_MAX {
+        while !batch.is_full() {
             match reader.next() {
-                Ok(Some((record, offset))) => {
-                    bytes += weight(&record);
-                    batch.records.push((record, offset));
-                }
+                Ok(Some((record, offset))) => batch.push(record, offset),
                 Ok(None) => break,
                 Err(error) => return (batch, Some(error)),
             }
         }
         (batch, None)
+    }
+
+    pub(super) fn push(&mut self, record: Record, offset: u64) {
+        self.bytes += weight(&record);
+        self.records.push((record, offset));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.records.len() >= BATCH_RECORDS_MAX || self.bytes >= BATCH_BYTES_MAX
     }
 
     /// True at the end of the input.
