@@ -1,6 +1,7 @@
 //! Generations, the backups that a cluster takes itself, and restores to a moment.
 
 mod histories;
+mod undo;
 mod virtual_hosts;
 
 use std::collections::BTreeMap;

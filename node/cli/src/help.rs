@@ -16,7 +16,7 @@ const TOPICS: [(&str, &str); 7] = [
         "status top usage member leader shard upgrade slowlog doctor",
     ),
     ("Users", "user auth audit login logout"),
-    ("Move and save data", "import export backup restore"),
+    ("Move and save data", "import export backup restore undo"),
     ("Repair and test", "rebuild recover debug verify bench"),
     ("This program", "completion man"),
 ];

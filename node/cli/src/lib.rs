@@ -36,7 +36,7 @@ use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, t
 use host::{certs, config, debug, health, kube, rebuild, recover, restore, start};
 use kelp_command::{Environment, Exit, Failure, terminal};
 pub use transfer::record;
-use transfer::{backup, export, import};
+use transfer::{backup, export, import, undo};
 
 /// A development cluster and a node, as their commands run them.
 pub mod process {
@@ -156,6 +156,8 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Create a new cluster from a backup
     Restore(restore::RestoreArgs),
+    /// Copy deleted keys from the backups into the running cluster
+    Undo(undo::UndoArgs),
     /// Rebuild a damaged node from the other nodes
     Rebuild(rebuild::RebuildArgs),
     /// Recover from one node after permanent loss of the majority
@@ -255,6 +257,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Export(args) => export::run(args, context),
         Command::Backup(args) => backup::run(args, context),
         Command::Restore(args) => restore::run(&args, environment),
+        Command::Undo(args) => undo::run(args, context),
         Command::Rebuild(args) => rebuild::run(args, context),
         Command::Recover(args) => recover::run(&args),
         Command::Debug(args) => debug::run(&args),

@@ -4,3 +4,4 @@ pub(crate) mod backup;
 pub(crate) mod export;
 pub(crate) mod import;
 pub mod record;
+pub(crate) mod undo;

@@ -9,6 +9,7 @@ use serde::Serialize;
 use time::OffsetDateTime;
 
 use super::request::{call_once, send};
+use crate::base::connection::Target;
 use crate::base::output::{print, print_json, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 use crate::cluster::shard::routing::{Routing, ShardChoice};
@@ -20,7 +21,7 @@ const MERGED_COUNT_MIN: u64 = 1_000;
 #[command(after_help = "\
 The cluster keeps the newest 10,000 records of administration (users, certificates, members, the
 leader, backups) and the newest 10,000 of range deletions. They hold no passwords or values. Oldest
-first; times are in UTC. A deletion names the revision that `kelp restore --until` needs to undo it.
+first; times are in UTC. A deletion names the revision that `kelp undo --until` needs.
 With several shards it shows the records of all, unless --shard or --from is given. A flush has a record
 in each, and one value for `--until` that holds for all.
 
@@ -41,34 +42,20 @@ pub(crate) struct AuditArgs {
 }
 
 #[derive(Serialize)]
-struct Row {
+pub(crate) struct Row {
     #[serde(flatten)]
-    entry: AuditEntry,
+    pub(crate) entry: AuditEntry,
     /// Given if the rows are of several shards.
     #[serde(skip_serializing_if = "Option::is_none")]
-    shard: Option<u32>,
+    pub(crate) shard: Option<u32>,
     /// For a flush of several shards: the value of `--until` for the state before it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    until: Option<String>,
+    pub(crate) until: Option<String>,
 }
 
 pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let routing = block_on(Routing::find(&target))?;
-    let rows = match args.choice.shard {
-        None if args.from == 0 && routing.is_ambiguous(args.choice) => {
-            read_all(&routing, args.last)?
-        }
-        None => read(args.from, args.last, &|first, last_count| {
-            send(&target, &AccessRequest::Audit { first, last_count })
-        })?,
-        Some(_) => read_shard(
-            &routing,
-            routing.choose(args.choice, None)?,
-            args.from,
-            args.last,
-        )?,
-    };
+    let rows = rows(&target, args.choice, args.from, args.last)?;
     if target.output != OutputFormat::Table {
         for row in &rows {
             print_json(row)?;
@@ -79,6 +66,23 @@ pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure
         let header = ["NUMBER", "TIME", "NODE", "USER", "SOURCE", "COMMAND"].map(str::to_owned);
         table(std::iter::once(header).chain(rows.into_iter().map(cells)))
     })
+}
+
+/// The records from the number `first` on, or only the newest of those. Oldest first.
+pub(crate) fn rows(
+    target: &Target,
+    choice: ShardChoice,
+    first: u64,
+    last_count: Option<u64>,
+) -> Result<Vec<Row>, Failure> {
+    let routing = block_on(Routing::find(target))?;
+    match choice.shard {
+        None if first == 0 && routing.is_ambiguous(choice) => read_all(&routing, last_count),
+        None => read(first, last_count, &|first, last_count| {
+            send(target, &AccessRequest::Audit { first, last_count })
+        }),
+        Some(_) => read_shard(&routing, routing.choose(choice, None)?, first, last_count),
+    }
 }
 
 /// Takes the first number and the count of newest records.
@@ -209,7 +213,7 @@ fn cells(
 }
 
 /// The time as in RFC 3339, or the number itself after the year 9999.
-fn utc(unix_ms: u64) -> String {
+pub(crate) fn utc(unix_ms: u64) -> String {
     let Ok(time) = OffsetDateTime::from_unix_timestamp((unix_ms / 1_000).cast_signed()) else {
         return unix_ms.to_string();
     };

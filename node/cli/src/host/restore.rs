@@ -1,7 +1,7 @@
 //! `kelp restore`: creates a new cluster from a backup.
 
 pub(super) mod directory;
-mod origin;
+pub(crate) mod origin;
 pub(crate) mod trial;
 
 use std::net::SocketAddr;
@@ -32,6 +32,8 @@ applications keep their ca.crt.
 From generations it restores the newest, with all of the log archive. --until names an earlier
 moment: `kelp backup list` shows the revision of each generation, and `kelp audit` the revision
 before a FLUSHALL. A number that could also be a Unix time is refused: write revision:NUMBER.
+
+To get deleted keys back into the running cluster, use `kelp undo`.
 
 Restore on one node only. A restored node exits if another one that its --join names has data.
 

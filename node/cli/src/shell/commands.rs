@@ -27,7 +27,7 @@ const TOPICS: [(&str, &[&str]); 4] = [
 pub(super) const OWN: [&str; 3] = ["use", "help", "exit"];
 
 /// The commands that do not run, with the reason.
-const REFUSED: [(&[&str], &str); 6] = [
+const REFUSED: [(&[&str], &str); 7] = [
     (&["shell"], "this is a shell already"),
     (
         &["dev", "start", "verify"],
@@ -44,6 +44,7 @@ const REFUSED: [(&[&str], &str); 6] = [
         "the shell keeps the login that it was started with",
     ),
     (&["bench"], "a measurement needs a process of its own"),
+    (&["undo"], "it restores a backup on this host"),
     (&["completion", "man"], "it writes files for other programs"),
 ];
 

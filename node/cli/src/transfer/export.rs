@@ -134,7 +134,7 @@ pub(crate) fn run(args: ExportArgs, context: Context<'_>) -> Result<Exit, Failur
     export::run(options, &source::Cluster(args.client.resolve(context)?))
 }
 
-fn parse_databases(text: &str) -> Result<RangeInclusive<u8>, &'static str> {
+pub(super) fn parse_databases(text: &str) -> Result<RangeInclusive<u8>, &'static str> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.trim().parse(), last.trim().parse()) {
         (Ok(first), Ok(last)) if first <= last => Ok(first..=last),

@@ -137,7 +137,7 @@ Examples:
   kelp import packages.tsv --resume-from 1048576";
 
 /// The minimum timeout of a write, so that a long import survives a failover.
-const TIMEOUT_MIN: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(30);
 
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(name.as_bytes())

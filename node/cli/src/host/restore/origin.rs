@@ -6,8 +6,12 @@ use std::sync::Arc;
 use kelp_backup::{AsyncRepository, Destination, Goal, RestorePlan};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, terminal};
-use kelp_raft::{GroupId, NewCluster, Restoration, RestoreAs, RestoreError, Revision, Until};
+use kelp_raft::{
+    ClusterId, GroupId, Member, NewCluster, NodeId, Restoration, RestoreAs, RestoreError, Revision,
+    Until,
+};
 use kelp_seams::SystemClock;
+use kelp_server::node::GROUP;
 use kelp_server::process::seams;
 use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions};
@@ -17,14 +21,14 @@ use crate::transfer::backup::place::{self, Place};
 use crate::transfer::backup::{backup_failure, generations, with_progress};
 
 /// What is restored.
-pub(super) enum Origin {
+pub(crate) enum Origin {
     Single(BackupFolder, Backup),
     Generations(Box<(AsyncRepository, RestorePlan)>),
 }
 
 impl Origin {
     /// `place` is that of `shard`.
-    pub(super) fn find(place: Place, shard: GroupId, goal: Option<&Goal>) -> Result<Self, Failure> {
+    pub(crate) fn find(place: Place, shard: GroupId, goal: Option<&Goal>) -> Result<Self, Failure> {
         let path = match place {
             Place::Single(path) => path,
             Place::Generations(repository) => {
@@ -48,11 +52,26 @@ impl Origin {
         Ok(Self::Single(folder, backup))
     }
 
-    pub(super) fn backup(&self) -> &Backup {
+    pub(crate) fn backup(&self) -> &Backup {
         match self {
             Self::Single(_, backup) => backup,
             Self::Generations(planned) => &planned.1.generation().backup,
         }
+    }
+
+    /// Like `restore`, for a database that is only read, and on which no node is to start.
+    pub(crate) fn restore_for_reading(
+        self,
+        directory: &Path,
+        role: RestoreAs,
+    ) -> Result<Restored, Failure> {
+        let new = NewCluster {
+            cluster: ClusterId::new(self.backup().owner.map(|byte| !byte)),
+            group: GROUP,
+            node: NodeId::new(1),
+            member: Member::default(),
+        };
+        self.restore(directory, &new, role, true)
     }
 
     /// Creates a database in `directory`, and closes it.
@@ -63,9 +82,7 @@ impl Origin {
         role: RestoreAs,
         keeps_users: bool,
     ) -> Result<Restored, Failure> {
-        let options = readable_by_all(&DatabaseOptions::default());
-        let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
-        let database = &database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+        let database = &open(directory)?;
         let ends = match self {
             Self::Single(folder, backup) => {
                 let folder = with_progress(folder, &backup, "restoring");
@@ -97,6 +114,12 @@ impl Origin {
             reached,
         })
     }
+}
+
+pub(crate) fn open(directory: &Path) -> Result<Database, Failure> {
+    let options = readable_by_all(&DatabaseOptions::default());
+    let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
+    database.map_err(|error| Failure::caused(Exit::Refused, &error))
 }
 
 fn replay(

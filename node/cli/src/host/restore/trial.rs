@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use kelp_command::{Failure, files};
-use kelp_raft::{ClusterId, GroupId, Member, NewCluster, NodeId, RestoreAs, Revision};
-use kelp_server::node::GROUP;
+use kelp_raft::{GroupId, RestoreAs, Revision};
 use kelp_storage::RealFs;
 
 use super::directory::{UNFINISHED, check_empty};
@@ -22,17 +21,11 @@ pub(crate) fn run(place: Place, shard: Option<u32>, scratch: &Path) -> Result<Re
         RestoreAs::NewShard(GroupId::new(shard))
     });
     let origin = Origin::find(place, role.shard(), None)?;
-    let new = NewCluster {
-        cluster: ClusterId::new(origin.backup().owner.map(|byte| !byte)),
-        group: GROUP,
-        node: NodeId::new(1),
-        member: Member::default(),
-    };
     let (directory, own) = (
         scratch.join(UNFINISHED),
         Revision::new(origin.backup().revision),
     );
-    let restored = origin.restore(&directory, &new, role, true);
+    let restored = origin.restore_for_reading(&directory, role);
     if files::exists(&directory) {
         files::remove_directory(&directory)
             .map_err(|error| Failure::directory(&directory, &error))?;
