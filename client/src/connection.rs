@@ -51,6 +51,9 @@ pub struct ConnectionOptions {
     pub login: Option<Login>,
     /// The cluster that must answer; any by default.
     pub cluster: Option<ClusterId>,
+    /// The ids of nodes that must not answer; none by default. If a load balancer leads to one of
+    /// them, the address is dialled again.
+    pub excluded_nodes: Vec<u16>,
     /// Requests in flight, abandoned ones included. 1,024 by default, at least 1.
     pub requests_max: usize,
     /// Bytes of request frames in flight. 16 MiB by default; a single larger frame goes alone.
@@ -67,6 +70,7 @@ impl Default for ConnectionOptions {
             tls: None,
             login: None,
             cluster: None,
+            excluded_nodes: Vec::new(),
             requests_max: 1_024,
             request_bytes_max: 16 * 1024 * 1024,
             ping_after: Duration::from_secs(1),
@@ -410,6 +414,14 @@ pub enum ConnectError {
         /// Which port it is. It contains [`NOT_THE_CLIENT_PORT`].
         message: String,
     },
+    /// Only nodes of [`ConnectionOptions::excluded_nodes`] have answered.
+    #[error("{address} leads to node {node}, which is not for this request")]
+    ExcludedNode {
+        /// The "host:port" dialled.
+        address: String,
+        /// The last of them.
+        node: u16,
+    },
 }
 
 /// The words in each error about an endpoint that is another port than a node's client port.
@@ -430,7 +442,8 @@ impl ConnectError {
             | Self::TimedOut { .. }
             | Self::Refused { .. }
             | Self::Lost { .. }
-            | Self::WrongPort { .. } => None,
+            | Self::WrongPort { .. }
+            | Self::ExcludedNode { .. } => None,
         }
     }
 }

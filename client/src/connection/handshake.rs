@@ -27,9 +27,29 @@ pub(crate) struct Deadlines {
     pub(crate) hello: Instant,
 }
 
+/// How often an address is dialled again for each excluded node. A balancer that takes turns needs
+/// one, and other clients take some of its turns.
+const REDIALS_PER_NODE: usize = 4;
+
+/// Connects to a node at this address that is not excluded.
+pub(crate) async fn open(
+    transport: &dyn Transport,
+    address: &str,
+    options: &ConnectionOptions,
+    deadlines: Deadlines,
+) -> Result<Connection, ConnectError> {
+    let mut redials = REDIALS_PER_NODE * options.excluded_nodes.len();
+    loop {
+        match open_once(transport, address, options, deadlines).await {
+            Err(ConnectError::ExcludedNode { .. }) if redials > 0 => redials -= 1,
+            opened => return opened,
+        }
+    }
+}
+
 /// Connects to the first node that responds at this address. A host may accept connections and
 /// never respond, so an address counts as working only after the hello.
-pub(crate) async fn open(
+async fn open_once(
     transport: &dyn Transport,
     address: &str,
     options: &ConnectionOptions,
@@ -83,6 +103,10 @@ async fn open_at(
             CallError::Invalid(fault) => refused((fault.status(), fault.to_string())),
         })?;
     let hello = check_hello(&reply, options).map_err(refused)?;
+    if options.excluded_nodes.contains(&hello.node.get()) {
+        let (address, node) = (address.to_owned(), hello.node.get());
+        return Err(ConnectError::ExcludedNode { address, node });
+    }
     handle.shared.agree(hello.features);
     let node_info = Arc::new(NodeInfo {
         hello,

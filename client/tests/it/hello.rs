@@ -74,6 +74,29 @@ async fn node_of_another_cluster_is_refused_by_the_client_too() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_address_that_leads_to_an_excluded_node_is_dialled_again() {
+    let options = ConnectionOptions {
+        excluded_nodes: vec![1],
+        ..ConnectionOptions::default()
+    };
+    let network = Network::new();
+    let mut node = network.node("a:1");
+    let node = async {
+        let mut peers = Vec::new();
+        for _ in 0..5 {
+            let mut peer = node.accept_raw().await;
+            let hello = peer.next().await;
+            peer.accept_hello(&hello).await;
+            peers.push(peer);
+        }
+        peers
+    };
+    let error = tokio::join!(open(&network, &options), node).0.unwrap_err();
+    assert!(matches!(error, ConnectError::ExcludedNode { node: 1, .. }));
+    assert_eq!(error.refusal(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn unknown_version_is_refused() {
     let options = ConnectionOptions::default();
     let opened = open_to(&options, async |peer, hello| {

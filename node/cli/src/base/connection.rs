@@ -112,6 +112,8 @@ pub(crate) struct Target {
     pub(crate) login: Option<Login>,
     /// The cluster that a saved login or a shell is for.
     pub(crate) cluster: Option<ClusterId>,
+    /// The nodes of other shards, if an endpoint may lead to them.
+    pub(crate) excluded_nodes: Vec<u16>,
     /// Only the shell and the commands about keys select another database than 0.
     pub(crate) database: u8,
     pub(crate) consistency: Consistency,
@@ -242,6 +244,7 @@ impl ClientArgs {
             ca: tls.ca.clone(),
             tls: tls.load()?,
             cluster: saved.as_ref().map(|saved| saved.cluster_id),
+            excluded_nodes: Vec::new(),
             database: 0,
             is_age_given: consistency.as_ref().is_some_and(|text| text.contains(':')),
             consistency: match consistency {
@@ -385,6 +388,7 @@ impl Target {
             tls: self.tls.clone(),
             login: self.login.clone(),
             cluster: self.cluster,
+            excluded_nodes: self.excluded_nodes.clone(),
             ..ConnectionOptions::default()
         }
     }

@@ -242,6 +242,12 @@ impl Routing {
             let given = self.endpoints.iter().filter(|(endpoint, own)| {
                 *own == number && all().all(|node| node.client != *endpoint)
             });
+            if given.clone().next().is_some() {
+                // It is no address of a member, so it may be a load balancer in front of all shards.
+                let others = self.shards.iter().filter(|other| other.shard != number);
+                let nodes = others.flat_map(|other| &other.nodes);
+                target.excluded_nodes = nodes.map(|node| node.id).collect();
+            }
             let listed = shard.nodes.iter().map(|node| &node.client);
             let endpoints = given.map(|(endpoint, _)| endpoint).chain(listed);
             // A restored node has no address until it has recorded one.
