@@ -1,12 +1,11 @@
 //! Sets up logging to standard error, as text or JSON.
 //!
 //! Standard output is reserved for command results. `KELP_LOG` holds a `tracing-subscriber` filter:
-//! `info`, `kelp_node::peer=debug,warn`. User keys and values appear only at TRACE, which no
+//! `info`, `kelp_server::peer=debug,warn`. User keys and values appear only at TRACE, which no
 //! default enables. `lines` rate-limits repeated lines.
 
 pub(crate) mod levels;
 mod lines;
-mod targets;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -106,7 +105,7 @@ fn parse_filter(filter: &str) -> Result<EnvFilter, LogsError> {
         filter => filter,
     };
     let parse = |text: &str| {
-        let parsed = EnvFilter::builder().parse(targets::with_crates(&levels::translated(text)));
+        let parsed = EnvFilter::builder().parse(levels::translated(text));
         parsed.map_err(|source| LogsError::Filter {
             filter: filter.to_owned(),
             source,

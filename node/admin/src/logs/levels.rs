@@ -68,7 +68,7 @@ mod tests {
             ("NOTICE", LevelFilter::INFO, 0),
             ("error, kelp_raft=verbose", LevelFilter::DEBUG, 0),
             ("nothing", LevelFilter::OFF, 0),
-            ("kelp_node::peer", LevelFilter::TRACE, 0),
+            ("kelp_server::peer", LevelFilter::TRACE, 0),
             ("eror", LevelFilter::INFO, 1),
             ("quiet,kelp_raft=warn", LevelFilter::INFO, 1),
         ] {

@@ -3,7 +3,6 @@
 //! A lasting fault repeats its line, in Kelp or in a library, and could fill the data disk. Each
 //! call site gets a burst, then one line per minute with the count of suppressed lines.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -15,10 +14,9 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::LogFormat;
-use super::targets::Alias;
 use crate::lock::lock;
 
-/// Log target for the audit trail of cluster changes and bulk data changes.
+/// Log target for the audit trail of cluster changes and bulk data changes. The manual promises this name.
 pub const AUDIT_TARGET: &str = "kelp_node::audit";
 
 /// The rate limit of one call site.
@@ -122,7 +120,6 @@ where
         Line {
             output: Some((self.open)()),
             format: self.format,
-            alias: None,
             left_out: 0,
         }
     }
@@ -132,7 +129,6 @@ where
         Line {
             output: permitted.map(|_| (self.open)()),
             format: self.format,
-            alias: Alias::of(line.target()),
             left_out: permitted.unwrap_or_default(),
         }
     }
@@ -142,7 +138,6 @@ where
 pub(super) struct Line<Output> {
     output: Option<Output>,
     format: LogFormat,
-    alias: Option<Alias>,
     left_out: u64,
 }
 
@@ -152,19 +147,16 @@ impl<Output: Write> Write for Line<Output> {
         let Some(output) = &mut self.output else {
             return Ok(line.len());
         };
-        let shown = self
-            .alias
-            .map_or(Cow::Borrowed(line), |alias| alias.rename(line, self.format));
         let left_out = std::mem::take(&mut self.left_out);
         if left_out == 0 {
-            output.write_all(&shown)?;
+            output.write_all(line)?;
             return Ok(line.len());
         }
         let (end, field) = match self.format {
             LogFormat::Human => ("\n", format!(" left_out={left_out}\n")),
             LogFormat::Json => ("}\n", format!(",\"left_out\":{left_out}}}\n")),
         };
-        let body = shown.strip_suffix(end.as_bytes()).unwrap_or(&shown);
+        let body = line.strip_suffix(end.as_bytes()).unwrap_or(line);
         // One write, so that lines of other threads do not interleave.
         output.write_all(&[body, field.as_bytes()].concat())?;
         Ok(line.len())
@@ -222,22 +214,6 @@ mod tests {
         match format {
             LogFormat::Human => Box::new(builder.finish()),
             LogFormat::Json => Box::new(builder.json().flatten_event(true).finish()),
-        }
-    }
-
-    #[test]
-    fn filters_and_lines_know_the_server_as_kelp_node() {
-        for format in [LogFormat::Human, LogFormat::Json] {
-            let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
-            let subscriber = subscriber(format, "warn,kelp_node::observe=debug", &memory, &clock);
-            tracing::subscriber::with_default(subscriber, || {
-                tracing::debug!(target: "kelp_server::observe::logs", "a key named kelp_server");
-                tracing::debug!(target: "kelp_server::peer", "filtered");
-            });
-            let lines = memory.lines();
-            assert_eq!(lines.len(), 1, "{lines:?}");
-            assert!(lines[0].contains("kelp_node::observe::logs"), "{lines:?}");
-            assert!(lines[0].contains("a key named kelp_server"), "{lines:?}");
         }
     }
 

@@ -347,6 +347,6 @@ fn every_family_is_exported() {
 #[test]
 fn log_filters_are_checked() {
     assert!(logs::check_filter("").is_ok());
-    assert!(logs::check_filter("kelp_node::peer=debug,warn").is_ok());
+    assert!(logs::check_filter("kelp_server::peer=debug,warn").is_ok());
     assert!(logs::check_filter("kelp=loudly").is_err());
 }
