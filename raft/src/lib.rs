@@ -104,7 +104,7 @@ pub use replica::inspection::{
 };
 pub use replica::member_change::{MemberChange, MemberChanged, MemberError};
 pub use replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts};
-pub use replica::restore::{NewCluster, Restoration, RestoreError, restore, restore_without_users};
+pub use replica::restore::{NewCluster, Restoration, RestoreError, restore};
 pub use replica::shard::offline::RestoreAs;
 pub use replica::survivor::{RecoverError, Survivor, recover, survivor, vote_for_leader};
 pub use replica::{

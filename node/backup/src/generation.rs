@@ -28,11 +28,6 @@ pub(crate) const BYTES_MAX: usize = 18 << 20;
 pub struct History(pub BTreeMap<u16, [u8; 16]>);
 
 impl History {
-    /// The directories that a state has recorded. It may read the disk.
-    pub fn of(state: &StateView) -> std::result::Result<Self, StateError> {
-        Ok(Self::of_directories(&state.directories()?))
-    }
-
     pub(crate) fn of_directories(directories: &BTreeMap<NodeId, DatabaseId>) -> Self {
         let pairs = directories.iter();
         Self(

@@ -50,9 +50,6 @@ pub use kelp_admin::{logs, status_report};
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
 pub use crate::security::handshake_refusal::HandshakeRefusal;
-// Its name in release 0.1.0.
-#[doc(hidden)]
-pub use HandshakeRefusal as DoorReason;
 pub(crate) use access::{AccessMetrics, LoginOutcome, OpenUser, PortKind};
 pub(crate) use activity::Activity;
 pub(crate) use certificate::watch_certificate;

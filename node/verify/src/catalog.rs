@@ -38,9 +38,6 @@ const CATALOG: [(&str, Port); 23] = [
     ("redis-fresh", Port::Redis),
 ];
 
-/// The workload that release 0.3.0 did not run with shards. The name stays for compatibility.
-pub const NOT_THROUGH_SPLITS: &str = "redis-pubsub";
-
 /// The names that Jepsen's users know.
 const ALIASES: [(&str, &[&str]); 5] = [
     ("list-append", &["append", "redis-lists"]),

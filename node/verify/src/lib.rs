@@ -25,7 +25,7 @@ mod stress;
 mod verdict;
 mod watch_losses;
 
-pub use catalog::{NOT_THROUGH_SPLITS, Selection, select, workload_names};
+pub use catalog::{Selection, select, workload_names};
 pub use elle::export;
 pub use fault::{Action, FaultKind, Nemesis, NewShard};
 pub use report::report;

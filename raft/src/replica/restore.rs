@@ -109,33 +109,9 @@ pub fn restore(
     folder: &BackupFolder,
     new: &NewCluster,
 ) -> Result<Revision, RestoreError> {
-    restore_folder(database, folder, new, true)
-}
-
-/// Like [`restore`], but the new cluster is open and has only the built-in users.
-///
-/// # Errors
-/// As for [`restore`].
-pub fn restore_without_users(
-    database: &Database,
-    folder: &BackupFolder,
-    new: &NewCluster,
-) -> Result<Revision, RestoreError> {
-    restore_folder(database, folder, new, false)
-}
-
-fn restore_folder(
-    database: &Database,
-    folder: &BackupFolder,
-    new: &NewCluster,
-    keeps_users: bool,
-) -> Result<Revision, RestoreError> {
     let backup = folder.read()?;
-    Restoration::begin(database, &backup, new, RestoreAs::Cluster)?.finish_from(
-        folder,
-        &backup,
-        keeps_users,
-    )
+    Restoration::begin(database, &backup, new, RestoreAs::Cluster)?
+        .finish_from(folder, &backup, true)
 }
 
 /// A restore in steps, for any kind of backup and for shards. All of them block.

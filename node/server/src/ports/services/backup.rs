@@ -19,7 +19,6 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_backup::History;
 use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError, StateView};
 use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
 use kelp_redis::rdb::{DataKinds, RdbOptions, RdbPiece};
@@ -137,10 +136,6 @@ pub enum CopyStep {
     /// The map, as JSON. The role `backup` cannot ask for it otherwise.
     Shards,
     BeginShard(Wanted),
-    /// The directories of the nodes, as JSON. Release 0.3.0 asks for them.
-    History {
-        copy: u64,
-    },
     /// Pins the state for an export.
     BeginExport {
         wanted: Wanted,
@@ -212,7 +207,6 @@ impl BackupService {
                 let json = serde_json::to_vec(&shards::map_of(&self.parts.shards));
                 return Ok(json.expect("texts and numbers are JSON").into());
             }
-            Ok(CopyStep::History { copy }) => return self.history(copy).await,
             Ok(CopyStep::BeginExport { wanted, request }) => {
                 return self.begin_export(wanted, request, withheld, deadline).await;
             }
@@ -406,13 +400,6 @@ impl BackupService {
         let file =
             file.ok_or_else(|| (Status::BadRequest, "the copy has no RDB file".to_owned()))?;
         self.on_disk(move || lock(&file).read(piece)).await
-    }
-
-    async fn history(&self, copy: u64) -> Answer {
-        let state = self.with_copy(copy, |copying| StateView::new(copying.files.view()))?;
-        let read = move || History::of(&state).map_err(|error| error.to_string());
-        let json = serde_json::to_vec(&self.on_disk(read).await?.0);
-        Ok(json.expect("numbers are JSON").into())
     }
 
     async fn read(&self, copy: u64, file: usize, offset: u64) -> Answer {
