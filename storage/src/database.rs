@@ -41,7 +41,6 @@ use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::VfsLock;
 use crate::keyspace::flush_control::FlushControl;
-use crate::keyspace::read_view::ReadView;
 use crate::keyspace::transaction::{Isolation, Transaction};
 use crate::keyspace::{AtomicBatch, Keyspace, Keyspaces, Logged, write};
 use crate::log::hard_state::{HardState, VOTES_MAX};
@@ -201,7 +200,7 @@ impl Database {
     }
 
     /// Writes to several keyspaces atomically: a crash keeps all of `batch` or none of it, and
-    /// [`views`](Self::views) never see only a part.
+    /// [`snapshots`](Self::snapshots) never see only a part.
     ///
     /// # Errors
     /// As for [`Keyspace::write_with`]. [`StorageError::WrongKind`]: a keyspace is not in the write-ahead log of
@@ -222,11 +221,6 @@ impl Database {
     ) -> Result<Transaction, StorageError> {
         self.shared.damage.check_process()?;
         Transaction::new(Arc::clone(&self.shared.commits), isolation, keyspaces)
-    }
-
-    /// Returns mutually consistent views of `keyspaces`, in order. Waits for writes in flight.
-    pub fn views(&self, keyspaces: &[&Keyspace]) -> Vec<ReadView> {
-        write::views(keyspaces)
     }
 
     /// The time used for expiry. It follows the wall clock, except for a jump of more than an hour:
@@ -260,7 +254,8 @@ impl Database {
     ///
     /// # Errors
     /// [`StorageError::Io`], [`StorageError::DiskFull`]: there is no checkpoint; remove what is in `target`.
-    pub fn checkpoint(&self, target: &Path) -> Result<(), StorageError> {
+    pub fn checkpoint_to(&self, target: impl AsRef<Path>) -> Result<(), StorageError> {
+        let target = target.as_ref();
         self.shared.damage.check_process()?;
         let made = checkpoint::checkpoint(&self.shared, target, None);
         made.map_err(|error| error.at("make a checkpoint in", target))
@@ -271,7 +266,7 @@ impl Database {
     /// can be opened or removed independently.
     ///
     /// # Errors
-    /// As for [`checkpoint`](Self::checkpoint). Tables that are missing or different in `earlier`
+    /// As for [`checkpoint_to`](Self::checkpoint_to). Tables that are missing or different in `earlier`
     /// are copied. Linked tables are not verified; use [`Inspection`](crate::Inspection) for that.
     pub fn checkpoint_after(&self, earlier: &Path, target: &Path) -> Result<(), StorageError> {
         self.shared.damage.check_process()?;

@@ -132,7 +132,7 @@ pub use keyspace::iter::Iter;
 #[doc(hidden)]
 pub use keyspace::read_view::ConsecutiveKeys;
 pub use keyspace::read_view::{Cached, RangeIterator, ReadView, Walk};
-pub use keyspace::transaction::{Isolation, Swap, Transaction, TransactionRange};
+pub use keyspace::transaction::{Isolation, Swap, Transaction};
 pub use keyspace::transaction::{TransactionOptions, WriteTransaction};
 pub use keyspace::{AtomicBatch, Keyspace, KeyspaceFault, Logged, MemtableUsage, Written};
 pub use log::Durable;

@@ -1,12 +1,11 @@
 //! The calls of a database that take their options from the keyspace handles.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use super::{Database, ReadOnlyDatabase};
 use crate::base::error::StorageError;
 use crate::keyspace::transaction::{TransactionOptions, WriteTransaction};
-use crate::keyspace::{AtomicBatch, Handle, Keyspace, Snapshot};
+use crate::keyspace::{AtomicBatch, Handle, Keyspace, Snapshot, write};
 
 impl Database {
     /// Blocks until all writes so far are on disk, except those to unlogged keyspaces.
@@ -87,13 +86,8 @@ impl Database {
 
     /// Returns snapshots of `keyspaces` at one point in time, in order. Waits for writes in flight.
     pub fn snapshots<const N: usize>(&self, keyspaces: [&Keyspace; N]) -> [Snapshot; N] {
-        let views = self.views(&keyspaces);
+        let views = write::views(&keyspaces);
         std::array::from_fn(|index| views[index].clone().into())
-    }
-
-    /// [`checkpoint`](Self::checkpoint) for any type of path.
-    pub fn checkpoint_to(&self, target: impl AsRef<Path>) -> Result<(), StorageError> {
-        self.checkpoint(target.as_ref())
     }
 
     /// Prepares a keyspace's handle for the caller.

@@ -13,19 +13,16 @@ mod updates;
 mod write_transaction;
 
 use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 pub(crate) use self::pending_writes::PendingWrites;
-pub use self::range::TransactionRange;
+pub(crate) use self::range::TransactionRange;
 use self::write_transaction::ATTEMPTS_MAX;
 pub use self::write_transaction::{TransactionOptions, WriteTransaction};
-use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
-use crate::entries::batch::tight;
 use crate::entries::key_range::Bounds;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::unsynced::UnsyncedReads;
@@ -98,55 +95,6 @@ impl Transaction {
     /// As for [`ReadView::get`]. [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
     pub fn get(&mut self, keyspace: &Keyspace, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         Ok(self.get_with_ttl(keyspace, key)?.map(|(value, _)| value))
-    }
-
-    /// The entries between two bounds, as [`get`](Self::get) sees them.
-    ///
-    /// # Errors
-    /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
-    #[deprecated(note = "use `scan`, which takes any range and reads from both ends")]
-    pub fn range(
-        &mut self,
-        keyspace: &Keyspace,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Result<TransactionRange, StorageError> {
-        let part = self.part(keyspace)?;
-        part.note_read(|| bounds.clone());
-        Ok(TransactionRange::new(
-            &part.view,
-            &part.writes,
-            bounds,
-            direction,
-        ))
-    }
-
-    /// Sets `key` to `value` on commit.
-    ///
-    /// # Errors
-    /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
-    pub fn put(
-        &mut self,
-        keyspace: &Keyspace,
-        key: impl Into<Bytes>,
-        value: impl Into<Bytes>,
-    ) -> Result<(), StorageError> {
-        let pending = Some((tight(value.into()), None));
-        self.writes(keyspace)?.set(tight(key.into()), pending);
-        Ok(())
-    }
-
-    /// Deletes `key` on commit.
-    ///
-    /// # Errors
-    /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
-    pub fn delete(
-        &mut self,
-        keyspace: &Keyspace,
-        key: impl Into<Bytes>,
-    ) -> Result<(), StorageError> {
-        self.writes(keyspace)?.set(tight(key.into()), None);
-        Ok(())
     }
 
     /// Applies all writes atomically and waits for the durability in `options`.
@@ -234,10 +182,9 @@ impl Keyspace {
                 transaction.unsynced.wait()?;
                 return Ok(Swap::Differs(found));
             }
-            let key = Bytes::copy_from_slice(key);
             match new {
-                Some(new) => transaction.put(self, key, Bytes::copy_from_slice(new))?,
-                None => transaction.delete(self, key)?,
+                Some(new) => transaction.insert(self, key, new)?,
+                None => transaction.remove(self, key)?,
             }
             result = transaction.commit(options).map(Swap::Done);
             if !matches!(result, Err(StorageError::Conflict)) {

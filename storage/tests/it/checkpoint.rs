@@ -51,7 +51,7 @@ fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
     let [original, copy] = ["original", "copy"].map(|name| directory.path().join(name));
     let (database, keyspace) = open(&original);
     put(&keyspace, "before");
-    database.checkpoint(&copy).unwrap();
+    database.checkpoint_to(&copy).unwrap();
     let links = table_links(&copy);
     assert!(
         !links.is_empty() && links.iter().all(|count| *count == 2),
@@ -91,7 +91,7 @@ fn a_later_backup_on_another_disk_copies_only_what_is_new() {
     let backup = |day: &str| directory.path().join("other").join(day);
     let (database, keyspace) = open_on(&original, Arc::new(HookedFs::new(RealFs, TwoDisks)));
     put(&keyspace, "monday");
-    database.checkpoint(&backup("monday")).unwrap();
+    database.checkpoint_to(backup("monday")).unwrap();
     keyspace.insert("new", "tuesday").unwrap();
     database
         .checkpoint_after(&backup("monday"), &backup("tuesday"))

@@ -46,7 +46,7 @@ fn each_operation_fails_with(errno: i32, kinds: Kinds) {
         let before = faults.operation_count();
         faults.add(FaultRule::once(None, skip, Fault::Errno(errno)));
         let target = PathBuf::from(format!("/checkpoint-{skip}"));
-        let made = subject.database.checkpoint(&target);
+        let made = subject.database.checkpoint_to(&target);
         let has_failed = faults.operation_count() - before > skip;
         faults.clear();
         match &made {

@@ -8,6 +8,7 @@ use crate::base::event::Event;
 use crate::crash_driver::Crashes;
 use crate::database::inspect::Inspection;
 use crate::disk::file_number::FileNumber;
+use crate::keyspace::read_view::ReadView;
 
 fn put(keyspace: &Keyspace, key: u32) {
     keyspace.put_one(key.to_be_bytes().to_vec(), vec![7; 100]);
@@ -35,8 +36,8 @@ fn a_checkpoint_is_a_point_in_time_copy() {
     }
     put(&fresh, 1);
     let target = Path::new("/checkpoint");
-    database.checkpoint(target).unwrap();
-    let again = database.checkpoint(target);
+    database.checkpoint_to(target).unwrap();
+    let again = database.checkpoint_to(target);
     assert!(
         matches!(again, Err(StorageError::Io(_))),
         "it is there already"
@@ -68,7 +69,7 @@ fn a_checkpoint_ends_also_when_a_file_of_the_log_has_just_begun() {
         stage.run();
         files.insert(database.metrics().wal_files);
         let target = PathBuf::from(format!("/checkpoint-{key}"));
-        database.checkpoint(&target).unwrap();
+        database.checkpoint_to(&target).unwrap();
     }
     assert!(files.len() > 1, "the log went through several files");
 }
@@ -289,7 +290,7 @@ fn a_repair_goes_on_without_the_only_table_of_a_keyspace() {
     let Fixture { disk, database, .. } = with_a_table();
     // The manifest of a checkpoint names tables in edits of their own.
     let copy = PathBuf::from("/copy");
-    database.checkpoint(&copy).unwrap();
+    database.checkpoint_to(&copy).unwrap();
     let names = disk.list(&copy).unwrap();
     let is_table = |name: &&String| FileNumber::from_sstable_name(name).is_some();
     let table = names.iter().find(is_table).unwrap();

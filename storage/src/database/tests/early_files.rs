@@ -55,7 +55,7 @@ fn an_open_after_a_kill_makes_both_files_durable() {
 #[test]
 fn a_checkpoint_links_no_file_before_it_is_durable() {
     let (fixture, _) = with_early_file();
-    fixture.database.checkpoint(Path::new("/copy")).unwrap();
+    fixture.database.checkpoint_to("/copy").unwrap();
     assert_eq!(fixture.metrics().wal_syncs, 1);
 }
 

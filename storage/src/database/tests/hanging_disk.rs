@@ -8,6 +8,7 @@ use kelp_seams::blocking;
 use super::*;
 use crate::disk::vfs::{Call, Hook, HookedFs};
 use crate::keyspace::read_view::Cached;
+use crate::keyspace::write::views;
 
 /// Ample time on any machine for a call that does not wait for the disk.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -210,7 +211,7 @@ fn a_write_is_hidden_from_other_threads_until_its_sync_ends() {
         let _ = own.write(batch, WriteOptions::default());
     });
     let seen = || {
-        let views = database.views(&[&first, &second]);
+        let views = views(&[&first, &second]);
         let in_views = views.iter().map(|view| view.contains_key("new").unwrap());
         let alone = [&first, &second].map(|own| own.contains_key("new").unwrap());
         in_views.chain(alone).collect::<Vec<_>>()

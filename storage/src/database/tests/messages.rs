@@ -91,7 +91,7 @@ fn a_failure_in_use_names_the_file_and_the_cause() {
 
     let (database, keyspace) = refusing("*.sst");
     check(keyspace.view().get(b"first").unwrap_err(), ".sst");
-    let copied = database.checkpoint(Path::new("/copy")).unwrap_err();
+    let copied = database.checkpoint_to("/copy").unwrap_err();
     check(copied, "/copy");
 
     let (database, keyspace) = refusing("*.wal");

@@ -4,6 +4,8 @@ use kelp_seams::Rng;
 
 use super::shorthand::scan;
 use super::*;
+use crate::keyspace::read_view::ReadView;
+use crate::keyspace::write::views;
 
 const KEYS: u64 = 150;
 const VALUE_BYTES_MAX: u64 = 120;
@@ -195,9 +197,7 @@ impl Subject {
 
     pub(super) fn state(&self) -> Contents {
         let time = self.database.now();
-        let rows = self
-            .database
-            .views(&[&self.keyspaces[0], &self.keyspaces[1]]);
+        let rows = views(&[&self.keyspaces[0], &self.keyspaces[1]]);
         let rows = rows.iter().zip(&self.keyspaces);
         let rows = rows.map(|(view, keyspace)| rows_of(view, keyspace.kind()));
         Contents {
@@ -258,7 +258,7 @@ impl Subject {
             Operation::Checkpoint(target) => {
                 // Queued records may need a file that a job creates.
                 stage.idle();
-                self.database.checkpoint(target)?;
+                self.database.checkpoint_to(target)?;
             }
             Operation::Append(payload) => {
                 let last = self.log.last().or(self.log.purged());

@@ -233,7 +233,7 @@ fn checkpoints_can_be_opened() {
         put(&keyspace, "c");
         put(&other.keyspace("new").unwrap(), "d");
     });
-    database.checkpoint(target).unwrap();
+    database.checkpoint_to(target).unwrap();
     changes.join().unwrap();
     database.close().unwrap();
     let stage = Stage::new(Arc::new(disk));
@@ -256,7 +256,7 @@ fn close_wakes_all_waiters() {
         assert!(matches!(written, Ok(_) | Err(StorageError::Closed)));
     });
     let copied = database.clone();
-    let checkpoint = thread::spawn(move || drop(copied.checkpoint(Path::new("/checkpoint"))));
+    let checkpoint = thread::spawn(move || drop(copied.checkpoint_to("/checkpoint")));
     database.close().unwrap();
     writer.join().unwrap();
     checkpoint.join().unwrap();

@@ -8,6 +8,7 @@ use kelp_seams::Rng;
 
 use super::*;
 use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
+use crate::keyspace::write::views;
 
 const NAMES: [&str; 2] = ["left", "right"];
 
@@ -23,7 +24,7 @@ struct Workload {
 
 fn content(database: &Database) -> Content {
     let keyspaces = NAMES.map(|name| database.keyspace(name).unwrap());
-    let views = database.views(&[&keyspaces[0], &keyspaces[1]]);
+    let views = views(&[&keyspaces[0], &keyspaces[1]]);
     let [left, right] = views.try_into().unwrap();
     [left, right].map(|view| {
         let forward = scan(&view, Direction::Forward);

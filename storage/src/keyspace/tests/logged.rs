@@ -7,6 +7,7 @@ use super::*;
 use crate::database::tests::shorthand::{EIO, ENOSPC};
 use crate::database::tests::stage::{Outcomes, directory, must, position};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, Vfs};
+use crate::keyspace::write::views;
 
 const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
 
@@ -93,7 +94,7 @@ fn a_batch_for_several_keyspaces_is_one_write() {
     logged.persist().unwrap();
     let site = Site::on(site.disk.crash_clone(&SeededRng::new(1)));
     let (users, mails) = (site.keyspace("users"), site.keyspace("mails"));
-    let views = site.database.views(&[&mails, &users, &mails]);
+    let views = views(&[&mails, &users, &mails]);
     let numbers: Vec<_> = views.iter().map(|view| view.sequence().get()).collect();
     assert_eq!(numbers, [1, 3, 1]);
     assert_eq!(value(&users, "before"), None);

@@ -26,7 +26,9 @@ impl Transaction {
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
     ) -> Result<(), StorageError> {
-        self.put(keyspace, copied(key), copied(value))
+        let pending = Some((copied(value), None));
+        self.writes(keyspace)?.set(copied(key), pending);
+        Ok(())
     }
 
     /// Sets `key` to a value that expires `ttl` after the commit.
@@ -48,7 +50,8 @@ impl Transaction {
         keyspace: &Keyspace,
         key: impl AsRef<[u8]>,
     ) -> Result<(), StorageError> {
-        self.delete(keyspace, copied(key))
+        self.writes(keyspace)?.set(copied(key), None);
+        Ok(())
     }
 
     /// Removes the keys in `range` on commit. It conflicts with any other write in the range.

@@ -1,7 +1,6 @@
 //! Merges the writes of a transaction into a scan of its view.
 
 use std::cmp::Ordering;
-use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use crate::entries::key_range::Bounds;
 use crate::keyspace::read_view::{RangeIterator, ReadView};
 
 /// A scan over what a transaction sees. It does not see what is written after it was made.
-pub struct TransactionRange {
+pub(crate) struct TransactionRange {
     view: ReadView,
     writes: Arc<PendingWrites>,
     bounds: Bounds,
@@ -122,14 +121,5 @@ impl Iterator for TransactionRange {
                 return Some(Ok((key, value)));
             }
         }
-    }
-}
-
-impl fmt::Debug for TransactionRange {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("TransactionRange")
-            .field("direction", &self.direction)
-            .finish_non_exhaustive()
     }
 }

@@ -1,9 +1,11 @@
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::direction::Direction;
 use crate::database::tests::stage::Stage;
 use crate::entries::batch::WriteBatch;
 
@@ -21,15 +23,15 @@ fn the_first_committer_wins() {
     for transaction in [&mut first, &mut second] {
         let value = transaction.get(&users, b"ann").unwrap();
         assert_eq!(value, Some("1".into()));
-        transaction.put(&users, "ann", "2").unwrap();
+        transaction.insert(&users, "ann", "2").unwrap();
     }
-    third.put(&users, "bob", "3").unwrap();
+    third.insert(&users, "bob", "3").unwrap();
     first.commit(WriteOptions::default()).unwrap();
     let refused = second.commit(WriteOptions::default());
     assert!(matches!(refused, Err(StorageError::Conflict)));
     third.commit(WriteOptions::default()).unwrap();
     let mut late = begin();
-    late.delete(&users, "bob").unwrap();
+    late.remove(&users, "bob").unwrap();
     let mut batch = WriteBatch::new();
     batch.delete_range("b", "c");
     users.write(batch).unwrap();
@@ -51,17 +53,18 @@ fn a_transaction_reads_what_it_has_written_and_nothing_newer() {
         .begin(Isolation::Snapshot, &[&users, &mails])
         .unwrap();
     users.put_one("bb", "newer");
-    transaction.delete(&users, "b").unwrap();
-    transaction.put(&users, "c", "own").unwrap();
-    transaction.put(&users, "d", "own").unwrap();
-    transaction.put(&mails, "a", "mail").unwrap();
-    let mut scan = |direction| {
-        #[expect(deprecated, reason = "it must go on working")]
-        let range = transaction.range(&users, all(), direction).unwrap();
-        range.map(|entry| entry.unwrap().0).collect::<Vec<_>>()
+    transaction.remove(&users, "b").unwrap();
+    transaction.insert(&users, "c", "own").unwrap();
+    transaction.insert(&users, "d", "own").unwrap();
+    transaction.insert(&mails, "a", "mail").unwrap();
+    let mut keys = || {
+        transaction
+            .iter(&users)
+            .unwrap()
+            .map(|entry| entry.unwrap().0)
     };
-    assert_eq!(scan(Direction::Forward), ["a", "c", "d"]);
-    assert_eq!(scan(Direction::Reverse), ["d", "c", "a"]);
+    assert_eq!(keys().collect::<Vec<_>>(), ["a", "c", "d"]);
+    assert_eq!(keys().rev().collect::<Vec<_>>(), ["d", "c", "a"]);
     assert_eq!(transaction.get(&users, b"bb").unwrap(), None);
     let others = database.keyspace("others").unwrap();
     assert!(matches!(
@@ -154,7 +157,7 @@ proptest! {
                         }
                     }
                     let value = Bytes::from(number.to_string());
-                    transaction.put(&keyspace, vec![writes], value.clone()).unwrap();
+                    transaction.insert(&keyspace, vec![writes], value.clone()).unwrap();
                     accesses.writes.insert(writes, value);
                 }
                 Step::Scan { at, writes } if at < open.len() => {
@@ -169,7 +172,7 @@ proptest! {
                         accesses.reads.push((None, found));
                     }
                     let value = Bytes::from(number.to_string());
-                    transaction.put(&keyspace, vec![writes], value.clone()).unwrap();
+                    transaction.insert(&keyspace, vec![writes], value.clone()).unwrap();
                     accesses.writes.insert(writes, value);
                 }
                 Step::Commit { at } if at < open.len() => {

@@ -77,7 +77,7 @@ impl Keyspace {
         self.transaction(|transaction| {
             let entry = transaction.part(self)?.first(direction)?;
             if let Some((key, _)) = &entry {
-                transaction.delete(self, key.clone())?;
+                transaction.remove(self, key)?;
             }
             Ok(entry)
         })

@@ -107,7 +107,7 @@ fn a_transaction_notices_a_load() {
     let mut ingest = database.ingest(&keyspace).unwrap();
     ingest.add(&key, b"loaded").unwrap();
     ingest.finish().unwrap();
-    transaction.put(&keyspace, key.to_vec(), "after").unwrap();
+    transaction.insert(&keyspace, key, "after").unwrap();
     let refused = transaction.commit(WriteOptions::default());
     assert!(matches!(refused, Err(StorageError::Conflict)));
     let other = open(&MemFs::new());
@@ -198,7 +198,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     from.write(batch).unwrap();
     flush(2);
     let copy = Path::new("/copy");
-    source.checkpoint(copy).unwrap();
+    source.checkpoint_to(copy).unwrap();
     source.close().unwrap();
     drop((from, source));
 

@@ -34,13 +34,13 @@ fn a_written_slice_does_not_keep_its_buffer() {
         indexed.delete_range(buffer.slice(..2), buffer.slice(..3));
         let mut transaction = database.begin(Isolation::Snapshot, &[&keyspace]).unwrap();
         transaction
-            .put(&keyspace, buffer.slice(..3), buffer.slice(..length))
+            .insert(&keyspace, buffer.slice(..3), buffer.slice(..length))
             .unwrap();
         assert!(buffer.is_unique());
 
         let last = buffer.slice(BUFFER_BYTES - length..);
         drop(buffer);
-        transaction.put(&keyspace, "last", last).unwrap();
+        transaction.insert(&keyspace, "last", last).unwrap();
         let pending = transaction.get(&keyspace, b"last").unwrap().unwrap();
         transaction.commit(WriteOptions::default()).unwrap();
         assert_eq!(held_bytes(pending), length);

@@ -3,6 +3,7 @@
 use super::*;
 use crate::keyspace::read_view::Cached;
 use crate::keyspace::transaction::Isolation;
+use crate::keyspace::write::views;
 use crate::tables::catalog::KeyspaceOptions;
 
 #[test]
@@ -78,7 +79,7 @@ fn old_handles_of_a_dropped_keyspace_fail_even_when_its_name_is_used_again() {
     }
     assert!(scan.next().is_none());
     assert_eq!(old.view().get_cached(&key(1)), Cached::NeedsDisk);
-    assert_eq!(database.views(&[&old, &new, &old]).len(), 3);
+    assert_eq!(views(&[&old, &new, &old]).len(), 3);
     assert_eq!((keys(&new), keys(&other)), (vec![], vec![]));
     assert!(keys_in(&view).into_iter().eq(0..105));
     drop(view);
@@ -129,7 +130,7 @@ fn a_transaction_conflicts_with_a_clear_or_drop_of_what_it_used() {
         let mut transaction = database.begin(Isolation::Serializable, &both).unwrap();
         transaction.get(&used, &key(1)).unwrap();
         let written = if writes_used { &used } else { &other };
-        transaction.put(written, key(2), "value").unwrap();
+        transaction.insert(written, key(2), "value").unwrap();
         transaction
     };
     let open = [begin(true), begin(false)];

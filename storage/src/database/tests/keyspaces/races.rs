@@ -95,7 +95,7 @@ fn append(database: &Database, number: u32) -> Result<(), StorageError> {
     let both = [&database.keyspace("a")?, &database.keyspace("b")?];
     let mut transaction = database.begin(Isolation::Serializable, &both)?;
     for keyspace in both {
-        transaction.put(keyspace, key(number), vec![7; 500])?;
+        transaction.insert(keyspace, key(number), vec![7; 500])?;
     }
     transaction.commit(WriteOptions::default()).map(drop)
 }
@@ -142,7 +142,7 @@ fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
             let target = PathBuf::from(format!("/copy{round}"));
             let first = database.keyspace("a").unwrap();
             std::thread::scope(|scope| {
-                scope.spawn(|| database.checkpoint(&target).unwrap());
+                scope.spawn(|| database.checkpoint_to(&target).unwrap());
                 scope.spawn(|| match first.compact() {
                     Ok(()) | Err(StorageError::KeyspaceDropped) => {}
                     Err(error) => panic!("{error}"),
