@@ -2,7 +2,7 @@
 //!
 //! This crate only joins those below it. ARCHITECTURE.md says which one has what.
 
-pub mod node;
+pub use kelp_server::node;
 
 #[doc(inline)]
 pub use kelp_cli::process;

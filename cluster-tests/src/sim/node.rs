@@ -7,7 +7,7 @@ use anyhow::Chain;
 use kelp_raft::{KnownFeatures, NodeId, Raft};
 use kelp_seams::Clock;
 use kelp_server::node::{
-    Node, NodeExtras, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
+    Node, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
 };
 use kelp_server::status_report::ReportedBackups;
 use kelp_server::tls::PortTls;
@@ -275,14 +275,10 @@ impl SimNode {
         }
         let phase = Arc::new(Mutex::new(Phase::Starting));
         let (stop, stopped) = oneshot::channel();
-        let mut extras = NodeExtras::default();
-        extras.holds_upgrade = self.setup.knobs.holds_upgrade;
-        extras.resp_order = self.setup.knobs.resp_order;
-        extras.resp_outage = self.setup.knobs.resp_outage;
         let schedule = lock(&self.setup.backups).clone();
-        extras.backups = schedule.map(|own| own.of_node(options.cluster, self.id, &seams));
+        options.backups = schedule.map(|own| own.of_node(options.cluster, self.id, &seams));
         machine.spawn(run_node(
-            (options, extras),
+            options,
             seams,
             network,
             self.setup.knobs.sharded,
@@ -395,7 +391,7 @@ impl SimNode {
 
 /// The main task of a node process.
 async fn run_node(
-    (options, mut extras): (NodeOptions, NodeExtras),
+    mut options: NodeOptions,
     seams: Seams,
     network: NodeNetwork,
     has_cluster_port: bool,
@@ -409,9 +405,9 @@ async fn run_node(
             .await;
         let port =
             listener.and_then(|port| RedisListener::cluster_mode(port, PortTls::plaintext()));
-        extras.resp_cluster = Some(port.expect("the ports of a new process are free"));
+        options.resp_cluster = Some(port.expect("the ports of a new process are free"));
     }
-    let node = match Node::start_with(options, seams, network, extras).await {
+    let node = match Node::start(options, seams, network).await {
         Ok(node) => node,
         Err(error) => {
             *lock(&phase) = Phase::Ended(exit_of(&error));

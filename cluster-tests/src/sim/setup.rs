@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{
-    ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
-};
+use kelp_raft::{ClusterId, KnownFeatures, LogRetention, Member, NodeId, Timing};
 use kelp_server::node::{
-    EntryLimits, NodeLimits, NodeOptions, RespOrder, RespOutage, TelemetryMode,
+    EntryLimits, NodeAddresses, NodeOptions, RespOrder, RespOutage, TelemetryMode,
 };
 use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
@@ -175,31 +172,35 @@ impl Setup {
             let own = self.knobs.peer_names.then(|| member(node, true));
             (self.members.clone(), own, Vec::new())
         };
-        NodeOptions {
-            node,
-            cluster: self.knobs.cluster,
-            directory: PathBuf::from(DIRECTORY),
+        let addresses = NodeAddresses {
             client: address(node, CLIENT_PORT),
             peer: self.peer_address(node),
             http: address(node, HTTP_PORT),
             resp: Some(address(node, RESP_PORT)),
+        };
+        NodeOptions {
             members,
             advertised,
             seeds,
             timing: self.knobs.timing,
-            material,
             client_tls: port.clone(),
-            http_tls: PortTls::plaintext(),
             resp_tls: port,
             telemetry: TelemetryMode::Off,
-            limits: NodeLimits::default(),
             database: self.knobs.database.clone(),
             disk_free_min: self.knobs.disk_free_min,
             retention: self.knobs.retention,
             entries: self.knobs.entries,
-            snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
             features: self.knobs.features,
-            memory: || None,
+            holds_upgrade: self.knobs.holds_upgrade,
+            resp_order: self.knobs.resp_order,
+            resp_outage: self.knobs.resp_outage,
+            ..NodeOptions::new(
+                node,
+                self.knobs.cluster,
+                DIRECTORY.into(),
+                addresses,
+                material,
+            )
         }
     }
 }

@@ -34,7 +34,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kelp_raft::{
     APPEND_ENTRIES_MAX, ClusterId, GroupId, KnownFeatures, LogRetention, Member, NodeId, Raft,
-    StopReason, Timing,
+    SNAPSHOT_BYTES_PER_SECOND, StopReason, Timing,
 };
 use kelp_seams::Executor;
 use kelp_storage::{Damage, Database, DatabaseOptions, Seams};
@@ -47,6 +47,7 @@ use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::backups::BackupTask;
+use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::DamageStop;
 use crate::replica::restored::{RestoreCheck, other_history_text};
 use crate::replica::rollback::RaftGate;
@@ -114,8 +115,7 @@ pub struct NodeOptions {
     pub disk_free_min: u64,
     /// How much of the log is kept.
     pub retention: LogRetention,
-    /// The supported feature versions:
-    /// [`KNOWN_FEATURES`](crate::replica::features::KNOWN_FEATURES), except in upgrade tests.
+    /// The supported feature versions: [`KNOWN_FEATURES`], except in upgrade tests.
     pub features: KnownFeatures,
     /// Bytes of snapshots that are sent per second, to all receivers together.
     pub snapshot_bytes_per_second: u64,
@@ -123,12 +123,6 @@ pub struct NodeOptions {
     pub entries: EntryLimits,
     /// Returns the memory use for heartbeats: [`resident_memory`], unless nodes share a process.
     pub memory: fn() -> Option<u64>,
-}
-
-/// The options that are newer than [`NodeOptions`], whose fields stay as in release 0.1.0.
-#[derive(Default)]
-#[non_exhaustive]
-pub struct NodeExtras {
     /// A port for clients of Redis Cluster.
     pub resp_cluster: Option<RedisListener>,
     /// A port for clients of Redis Sentinel, which sends them to [`NodeOptions::resp`].
@@ -166,9 +160,62 @@ pub struct NodeExtras {
     pub inherited: Vec<(String, String)>,
 }
 
+impl NodeOptions {
+    /// The options of a node without members, TLS for clients, or limits on disk and memory.
+    pub fn new(
+        node: NodeId,
+        cluster: ClusterId,
+        directory: PathBuf,
+        addresses: NodeAddresses,
+        material: TlsMaterial,
+    ) -> Self {
+        Self {
+            node,
+            cluster,
+            directory,
+            client: addresses.client,
+            peer: addresses.peer,
+            http: addresses.http,
+            resp: addresses.resp,
+            members: BTreeMap::new(),
+            advertised: None,
+            seeds: Vec::new(),
+            timing: Timing::default(),
+            material,
+            client_tls: PortTls::plaintext(),
+            http_tls: PortTls::plaintext(),
+            telemetry: TelemetryMode::default(),
+            resp_tls: PortTls::plaintext(),
+            limits: NodeLimits::default(),
+            database: database_options(),
+            disk_free_min: 0,
+            retention: LogRetention::default(),
+            features: KNOWN_FEATURES,
+            snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
+            entries: EntryLimits::default(),
+            memory: || None,
+            resp_cluster: None,
+            resp_sentinel: None,
+            resp_socket: None,
+            resp_announce: None,
+            sentinel_names: Vec::new(),
+            resp_outage: RespOutage::default(),
+            resp_order: RespOrder::default(),
+            is_auth_required: false,
+            holds_upgrade: false,
+            http_names: Vec::new(),
+            memory_bytes: None,
+            backups: None,
+            frame_time_max: None,
+            console: None,
+            inherited: Vec::new(),
+        }
+    }
+}
+
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
 /// than the default: nodes may share a machine, and the log determines when they are flushed.
-/// The sizes are those for a memory ceiling of 1 GiB, and follow [`NodeExtras::memory_bytes`].
+/// The sizes are those for a memory ceiling of 1 GiB, and follow [`NodeOptions::memory_bytes`].
 pub fn database_options() -> DatabaseOptions {
     DatabaseOptions {
         memtable_bytes: 16 << 20,
@@ -308,45 +355,23 @@ impl Node {
     ///
     /// # Errors
     /// See [`StartError`].
-    pub async fn start(
-        options: NodeOptions,
-        seams: Seams,
-        network: NodeNetwork,
-    ) -> Result<Self, StartError> {
-        Self::start_with(options, seams, network, NodeExtras::default()).await
-    }
-
-    /// Like [`Node::start`], with further options.
-    ///
-    /// # Errors
-    /// Those of [`Node::start`].
-    pub async fn start_with(
-        options: NodeOptions,
-        seams: Seams,
-        network: NodeNetwork,
-        extras: NodeExtras,
-    ) -> Result<Self, StartError> {
-        Self::starting(options, seams, network, extras).await
-    }
-
-    /// An `async fn` is compiled in the crate that awaits it, with all the tasks that it spawns.
-    /// The box keeps the node's code in this crate, where it is compiled once and optimised.
+    // An `async fn` is compiled in the crate that awaits it, with all the tasks that it spawns.
+    // The box keeps the node's code in this crate, where it is compiled once and optimised.
     #[inline(never)]
-    fn starting(
+    pub fn start(
         mut options: NodeOptions,
         seams: Seams,
         network: NodeNetwork,
-        mut extras: NodeExtras,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let memory = startup::memory::plan(&mut options, extras.memory_bytes);
-            let core = Core::start(&options, &seams, network, memory, &mut extras).await?;
+            let memory = startup::memory::plan(&mut options);
+            let core = Core::start(&options, &seams, network, memory).await?;
             let asking = core.check_restore(&options).await?;
             let mut writers = core.start_writes(options.node, &seams);
             writers.extend(startup::integrity::start(&core, &options));
             writers.push(asking);
             let refusal = core.start_search(&options);
-            Ok(core.open_ports(options, seams, extras, writers, refusal))
+            Ok(core.open_ports(options, seams, writers, refusal))
         })
     }
 

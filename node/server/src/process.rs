@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use crate::base::read_threads::ReadThreads;
 use crate::config::{NodeSettings, RedisSettings, StartSettings, memory};
-use crate::node::{Node, NodeExtras, NodeLimits, NodeNetwork, Refusal};
+use crate::node::{Node, NodeLimits, NodeNetwork, NodeOptions, Refusal};
 use crate::observe::logs;
 use crate::ports::http::OpenConsole;
 use crate::replica::features::KNOWN_FEATURES;
@@ -181,26 +181,18 @@ async fn serve(
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
     let health = ports::open_health(process.health).await?;
-    let extras = NodeExtras {
+    let options = NodeOptions {
         resp_cluster: ports::open_cluster_port(process, &options.material).await?,
         resp_sentinel: ports::open_sentinel_port(process, &options.material).await?,
         resp_socket: ports::open_socket(process, &options.material).await?,
-        resp_announce: process.redis.announce.clone(),
-        sentinel_names: process.redis.sentinel_names.clone(),
-        resp_outage: process.resp_outage,
-        resp_order: process.resp_order,
-        is_auth_required: process.auth,
-        holds_upgrade: process.holds_upgrade,
-        http_names: process.http_names.clone(),
         memory_bytes: Some(memory_bytes),
         backups: backups::schedule(process.backups.as_ref(), &seams)?,
-        frame_time_max: None,
         console: Some(console),
-        inherited: process.inherited.clone(),
+        ..options
     };
     let network = NodeNetwork::new(transport);
     let running = tokio::select! {
-        started = Node::start_with(options, seams, network, extras) => {
+        started = Node::start(options, seams, network) => {
             started.map_err(|error| start_failure(&error))?
         }
         end = shutdown.next() => return Ok(Some(end.exit())),

@@ -16,10 +16,10 @@ use std::time::Duration;
 use kelp_client::{Client, ClientError, Login, RequestOptions, Status, Tls};
 use kelp_node::certs::{Authority, Bundle, NodeRequest, node_name};
 use kelp_node::features::KNOWN_FEATURES;
-use kelp_node::node::{EntryLimits, NodeExtras, NodeOptions, StartError, resident_memory};
+use kelp_node::node::{NodeAddresses, NodeOptions, StartError, resident_memory};
 use kelp_node::status_report::StatusReport;
 use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
-use kelp_raft::{ClusterId, LogRetention, Member, NodeId, RestoreError, Timing};
+use kelp_raft::{ClusterId, Member, NodeId, RestoreError};
 use kelp_seams::{OsRng, SystemClock};
 use kelp_storage::{BackupFolder, OpenError, RealFs};
 use kelp_test_kit::Kelp;
@@ -234,41 +234,38 @@ impl TestCluster {
         let test_node = &self.nodes[at];
         let (material, [client_tls, resp_tls, http_tls]) = self.tls(at);
         let address = |text: &str| text.parse().expect("members have socket addresses here");
-        let options = NodeOptions {
-            node: test_node.id,
-            cluster: self.authority.cluster(),
-            directory: test_node.directory.clone(),
+        let addresses = NodeAddresses {
             client: address(&test_node.member.client),
             peer: address(&test_node.member.peer),
             http: address(&test_node.member.http),
             resp: Some(address(&test_node.resp)),
+        };
+        let (cluster, directory) = (self.authority.cluster(), test_node.directory.clone());
+        let options = NodeOptions {
             members: match test_node.seeds {
                 Some(_) => BTreeMap::new(),
                 None => self.members.clone(),
             },
             advertised: Some(test_node.advertised()),
             seeds: test_node.seeds.clone().unwrap_or_default(),
-            timing: Timing::default(),
             telemetry: self.options.telemetry,
             client_tls,
             resp_tls,
             http_tls,
-            material,
             limits: self.options.limits,
             database: self.options.database(),
             disk_free_min: DISK_FREE_MIN,
-            retention: LogRetention::default(),
             snapshot_bytes_per_second: self.options.snapshot_bytes_per_second(),
             features: self.options.features.unwrap_or(KNOWN_FEATURES),
-            entries: EntryLimits::default(),
             memory: resident_memory,
+            memory_bytes: self.options.memory_bytes,
+            frame_time_max: self.options.frame_seconds.map(Duration::from_secs),
+            resp_outage: self.options.resp_outage,
+            http_names: vec!["console.example".to_owned()],
+            console: Some(kelp_console::open),
+            ..NodeOptions::new(test_node.id, cluster, directory, addresses, material)
         };
-        let mut extras = NodeExtras::default();
-        extras.memory_bytes = self.options.memory_bytes;
-        extras.frame_time_max = self.options.frame_seconds.map(Duration::from_secs);
-        extras.resp_outage = self.options.resp_outage;
-        extras.http_names = vec!["console.example".to_owned()];
-        self.nodes[at].start(options, extras)
+        self.nodes[at].start(options)
     }
 
     /// Restarts a node with an executor that the test can hold.

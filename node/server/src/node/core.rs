@@ -25,8 +25,8 @@ use super::startup::{
 };
 use super::vital::VitalTasks;
 use super::{
-    GROUP, IDENTITY_FILE, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port,
-    StartError, addresses, write_failure,
+    GROUP, IDENTITY_FILE, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError,
+    addresses, write_failure,
 };
 use crate::base::task;
 use crate::observe::{MemoryMetrics, log_leaders};
@@ -90,7 +90,6 @@ impl Core {
         seams: &Seams,
         network: NodeNetwork,
         memory: Arc<MemoryMetrics>,
-        extras: &mut NodeExtras,
     ) -> Result<Self, StartError> {
         let NodeNetwork {
             transport,
@@ -118,7 +117,7 @@ impl Core {
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
         let gate = Arc::new(RaftGate::new());
         let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
-        let plan = (&memory.plan, extras.backups.is_some());
+        let plan = (&memory.plan, options.backups.is_some());
         let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;
         let committed_at_start = raft.status().committed;
         let vitals = VitalTasks::new();
@@ -136,7 +135,7 @@ impl Core {
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
         let packer = start_packer(&started, &proposer);
         let clock = Arc::clone(&seams.clock);
-        let shards = replica::shards(&started, &proposer, extras);
+        let shards = replica::shards(&started, &proposer);
         let members = addresses::start_member_service(&started, Arc::clone(&shards));
         let disk = DiskWatch::start(&started, reserve);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
@@ -145,9 +144,9 @@ impl Core {
         // Before the peer server, so that stored revocations hold for its first connection.
         let certificates = certificates::start(&started);
         let group = group_service(&started, &packer, &members, &disk, disks);
-        let backups = Backups::new(extras.backups.take());
+        let backups = Backups::new(options.backups.clone());
         let restored = replica::restore_check(&started)?;
-        let hold = UpgradeHold(extras.holds_upgrade);
+        let hold = UpgradeHold(options.holds_upgrade);
         let service = PeerService {
             group,
             hold,
@@ -295,7 +294,6 @@ impl Core {
         self,
         options: NodeOptions,
         seams: Seams,
-        extras: NodeExtras,
         mut writers: Vec<JoinHandle<()>>,
         refusal: watch::Receiver<Option<Refusal>>,
     ) -> Node {
@@ -304,9 +302,9 @@ impl Core {
         writers.push(self.vitals.spawn("backups", backups.clone().run()));
         let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
-        let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
+        let access = self.start_access(&options, &seams, &observer, &mut writers);
         let mut port = self.port_context(&options, &seams, &stopping, &observer, &history, access);
-        port.frame_time_max = extras.frame_time_max.unwrap_or(port.frame_time_max);
+        port.frame_time_max = options.frame_time_max.unwrap_or(port.frame_time_max);
         let port = Arc::new(port);
         let services = self.services(&port, &seams, &observer);
         writers.extend(memory::reclaim(&port, &options, &self.vitals));
@@ -323,8 +321,8 @@ impl Core {
             observer: observer.clone(),
             readiness: Arc::clone(&readiness),
             access: Some(Arc::clone(&port.access)),
-            console: extras.console.map(|open| {
-                open(self.console_parts(&services, history, extras.http_names, &seams))
+            console: options.console.map(|open| {
+                open(self.console_parts(&services, history, options.http_names, &seams))
             }),
         };
         let (stop_ports, stop) = watch::channel(false);
@@ -333,20 +331,20 @@ impl Core {
             .zip(self.addresses.resp)
             .map(|(listener, address)| {
                 RedisListener::standalone(listener, options.resp_tls, address)
-                    .announcing(extras.resp_announce)
+                    .announcing(options.resp_announce)
             });
         let resp = [
             resp,
-            extras.resp_cluster,
-            extras.resp_socket,
-            extras.resp_sentinel,
+            options.resp_cluster,
+            options.resp_socket,
+            options.resp_sentinel,
         ];
         let client_ports = ClientPorts {
             client: (self.client, options.client_tls),
             resp: resp.into_iter().flatten().collect(),
-            sentinel_names: extras.sentinel_names,
-            order: extras.resp_order,
-            outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
+            sentinel_names: options.sentinel_names,
+            order: options.resp_order,
+            outage: Outage::new(options.resp_outage, Arc::clone(&readiness)),
             services,
             database: self.database.clone(),
             links: self.links.clone(),

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kelp_command::{Exit, Failure, files};
-use kelp_raft::{ClusterId, LogRetention, Member, NodeId, Timing};
+use kelp_raft::{ClusterId, Member, NodeId, Timing};
 use kelp_seams::{Clock, ColdCollect};
 use kelp_storage::DatabaseOptions;
 
@@ -13,7 +13,7 @@ use super::IDENTITY_FILE;
 use super::ports::port_tls;
 use crate::base::descriptors;
 use crate::config::{MemberSettings, NodeSettings, StartSettings};
-use crate::node::{EntryLimits, NodeLimits, NodeOptions, database_options, resident_memory};
+use crate::node::{NodeAddresses, NodeLimits, NodeOptions, database_options, resident_memory};
 use crate::security::certs::Identity;
 use crate::security::tls::{CertificateFiles, TlsMaterial};
 
@@ -57,14 +57,14 @@ pub(super) fn node_options(
     let (material, node, cluster) = open_certificates(&process.certificates, clock)?;
     let initial_peers = initial_peers(settings, node, cluster)?;
     let port = |listener, alpn| port_tls(settings, &material, listener, alpn);
-    Ok(NodeOptions {
-        node,
-        cluster,
-        directory: settings.directory.clone(),
+    let addresses = NodeAddresses {
         client: settings.client,
         peer: settings.peer,
         http: settings.http,
         resp: settings.resp,
+    };
+    let directory = settings.directory.clone();
+    Ok(NodeOptions {
         members: initial_peers.members,
         advertised: initial_peers.own,
         seeds: initial_peers.seeds,
@@ -88,12 +88,18 @@ pub(super) fn node_options(
             ..database_options()
         },
         disk_free_min: settings.disk_free,
-        retention: LogRetention::default(),
         snapshot_bytes_per_second: settings.snapshot_rate,
         features: process.features,
-        entries: EntryLimits::default(),
         memory: resident_memory,
-        material,
+        resp_announce: process.redis.announce.clone(),
+        sentinel_names: process.redis.sentinel_names.clone(),
+        resp_outage: process.resp_outage,
+        resp_order: process.resp_order,
+        is_auth_required: process.auth,
+        holds_upgrade: process.holds_upgrade,
+        http_names: process.http_names.clone(),
+        inherited: process.inherited.clone(),
+        ..NodeOptions::new(node, cluster, directory, addresses, material)
     })
 }
 

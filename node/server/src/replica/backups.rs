@@ -44,6 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where and how often a cluster takes backups.
 #[doc(hidden)]
+#[derive(Clone)]
 pub struct BackupSchedule {
     pub repository: AsyncRepository,
     /// That of the repository, whose calls may hang. It needs [`Self::THREAD_COUNT`] threads.

@@ -11,18 +11,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing};
+use kelp_raft::{ClusterId, Member, NodeId};
 use kelp_seams::{Clock, ManualClock, Monotonic, SeededRng, WallMillis};
 use kelp_storage::{MemFs, Seams};
 use tokio::time::Instant;
 
-use crate::node::{
-    EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, TelemetryMode,
-    database_options,
-};
-use crate::replica::features::KNOWN_FEATURES;
+use crate::node::{Node, NodeAddresses, NodeNetwork, NodeOptions};
 use crate::security::certs::{Authority, NodeRequest};
-use crate::security::tls::{PortTls, TlsMaterial, default_provider};
+use crate::security::tls::{TlsMaterial, default_provider};
 
 pub use executor::{LocalExecutor, Work};
 pub use network::LocalNetwork;
@@ -64,7 +60,6 @@ impl LocalCluster {
         let host = address(number, 0).ip();
         LocalNode {
             options: self.options(number, Arc::clone(&clock)),
-            extras: NodeExtras::default(),
             seams: Seams {
                 vfs: Arc::new(MemFs::default()),
                 clock,
@@ -90,32 +85,20 @@ impl LocalCluster {
                 members.insert(NodeId::new(founder.into()), member(founder));
             }
         }
-        NodeOptions {
-            node,
-            cluster: self.authority.cluster(),
-            directory: PathBuf::from("/data"),
+        let addresses = NodeAddresses {
             client: address(number, CLIENT_PORT),
             peer: address(number, PEER_PORT),
             http: address(number, HTTP_PORT),
             resp: Some(address(number, REDIS_PORT)),
+        };
+        let material = TlsMaterial::from_bundle(&bundle, default_provider(), clock)
+            .expect("the certificate is new");
+        let cluster = self.authority.cluster();
+        NodeOptions {
             members,
             advertised: Some(member(number)),
             seeds,
-            timing: Timing::default(),
-            material: TlsMaterial::from_bundle(&bundle, default_provider(), clock)
-                .expect("the certificate is new"),
-            client_tls: PortTls::plaintext(),
-            http_tls: PortTls::plaintext(),
-            telemetry: TelemetryMode::default(),
-            resp_tls: PortTls::plaintext(),
-            limits: NodeLimits::default(),
-            database: database_options(),
-            disk_free_min: 0,
-            retention: LogRetention::default(),
-            snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-            features: KNOWN_FEATURES,
-            entries: EntryLimits::default(),
-            memory: || None,
+            ..NodeOptions::new(node, cluster, PathBuf::from("/data"), addresses, material)
         }
     }
 }
@@ -123,7 +106,6 @@ impl LocalCluster {
 /// A node that does not run yet. A test changes what it needs.
 pub struct LocalNode {
     pub options: NodeOptions,
-    pub extras: NodeExtras,
     pub seams: Seams,
     pub executor: Arc<LocalExecutor>,
     network: NodeNetwork,
@@ -131,7 +113,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     pub async fn start(self) -> Node {
-        let node = Node::start_with(self.options, self.seams, self.network, self.extras);
+        let node = Node::start(self.options, self.seams, self.network);
         node.await.expect("the node starts")
     }
 }

@@ -52,11 +52,11 @@ impl Machine {
         node.options.disk_free_min = 1 << 20;
         let listener = |port| cluster.network.listener(address(number, port));
         let port = RedisListener::cluster_mode(listener(CLUSTER_PORT), PortTls::plaintext());
-        node.extras.resp_cluster = Some(port.unwrap());
+        node.options.resp_cluster = Some(port.unwrap());
         // With this port, a node that loses its majority closes all its clients.
         if options.contains("sentinel_ports=") {
             let port = RedisListener::sentinel_mode(listener(SENTINEL_PORT), PortTls::plaintext());
-            node.extras.resp_sentinel = Some(port.unwrap());
+            node.options.resp_sentinel = Some(port.unwrap());
         }
         for option in options.split_whitespace() {
             configure(&mut node, option);
@@ -105,24 +105,26 @@ impl Machine {
 }
 
 fn configure(node: &mut LocalNode, option: &str) {
-    let (options, extras) = (&mut node.options, &mut node.extras);
+    let options = &mut node.options;
     let id = options.node.get();
     match option.split_once('=').expect("an option has a value") {
-        ("resp_outage", "reconnect") => extras.resp_outage = RespOutage::Reconnect,
-        ("resp_outage", "errors") => extras.resp_outage = RespOutage::Errors,
-        ("resp_order", "slot") => extras.resp_order = RespOrder::Slot,
-        ("upgrade", "hold") => extras.holds_upgrade = true,
+        ("resp_outage", "reconnect") => options.resp_outage = RespOutage::Reconnect,
+        ("resp_outage", "errors") => options.resp_outage = RespOutage::Errors,
+        ("resp_order", "slot") => options.resp_order = RespOrder::Slot,
+        ("upgrade", "hold") => options.holds_upgrade = true,
         ("features", newest) => options.features.newest = newest.parse().unwrap(),
-        ("memory", size) => extras.memory_bytes = Some(parse_bytes(size).unwrap()),
+        ("memory", size) => options.memory_bytes = Some(parse_bytes(size).unwrap()),
         ("client_memory", size) => {
             options.limits.held_bytes_max = parse_bytes(size).unwrap().try_into().unwrap();
         }
         ("connections", count) => options.limits.connection_count_max = count.parse().unwrap(),
         ("cluster_ports", count) => {
-            extras.resp_cluster.take_if(|_| id > count.parse().unwrap());
+            options
+                .resp_cluster
+                .take_if(|_| id > count.parse().unwrap());
         }
         ("sentinel_ports", count) => {
-            extras
+            options
                 .resp_sentinel
                 .take_if(|_| id > count.parse().unwrap());
         }

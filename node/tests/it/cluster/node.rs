@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_client::Transport as _;
 use kelp_node::node::{
-    Node, NodeExtras, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
+    Node, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
 };
 use kelp_raft::{
     ClusterId, Deadline, GroupId, Member, NewCluster, NodeId, RestoreError, StampMillis, StateKey,
@@ -85,11 +85,7 @@ impl TestNode {
         }
     }
 
-    pub(super) fn start(
-        &mut self,
-        options: NodeOptions,
-        mut extras: NodeExtras,
-    ) -> Result<(), StartError> {
+    pub(super) fn start(&mut self, mut options: NodeOptions) -> Result<(), StartError> {
         let runtime = runtime();
         let network = NodeNetwork::new(Arc::new(self.transport.clone()));
         let listen = |address| {
@@ -97,17 +93,17 @@ impl TestNode {
             listener.expect("the port is free")
         };
         let tls = || options.resp_tls.clone();
-        extras.resp_cluster = self
+        options.resp_cluster = self
             .resp_cluster
             .map(|address| RedisListener::cluster_mode(listen(address), tls()).unwrap());
-        extras.resp_sentinel = self
+        options.resp_sentinel = self
             .resp_sentinel
             .map(|address| RedisListener::sentinel_mode(listen(address), tls()).unwrap());
         let mut seams = self.seams();
         if let Some(executor) = &self.executor {
             seams.executor = Arc::clone(executor) as _;
         }
-        match runtime.block_on(Node::start_with(options, seams, network, extras)) {
+        match runtime.block_on(Node::start(options, seams, network)) {
             Ok(node) => self.running = Some((runtime, node)),
             Err(error) => {
                 runtime.shutdown_background();

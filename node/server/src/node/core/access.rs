@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 
 use super::Core;
 use crate::access::{self, Access, AccessParts, Exposure};
-use crate::node::{NodeExtras, NodeOptions};
+use crate::node::NodeOptions;
 use crate::observe::Observer;
 
 impl Core {
@@ -16,7 +16,6 @@ impl Core {
         &self,
         options: &NodeOptions,
         seams: &Seams,
-        extras: &NodeExtras,
         observer: &Observer,
         writers: &mut Vec<JoinHandle<()>>,
     ) -> Arc<Access> {
@@ -25,7 +24,7 @@ impl Core {
             (options.http, &options.http_tls),
         ];
         let resp = options.resp.map(|address| (address, &options.resp_tls));
-        let further = extras.resp_cluster.iter().chain(&extras.resp_sentinel);
+        let further = options.resp_cluster.iter().chain(&options.resp_sentinel);
         let further = further.map(|port| (port.mode.address, &port.tls));
         let access = Access::new(AccessParts {
             cluster: options.cluster,
@@ -38,7 +37,7 @@ impl Core {
             clock: Arc::clone(&seams.clock),
             metrics: Arc::clone(observer.connections().access()),
             exposure: Exposure::of(ports.into_iter().chain(resp).chain(further)),
-            is_required: extras.is_auth_required,
+            is_required: options.is_auth_required,
         });
         let logging = access::log_records(Arc::clone(&access));
         let enabling = access::enable_if_required(Arc::clone(&access));

@@ -10,9 +10,9 @@ use crate::node::vital::VitalTasks;
 use crate::observe::MemoryMetrics;
 use crate::ports::connections::{self, PortContext};
 
-/// Divides `ceiling` into shares, and sets the sizes of the storage engine to theirs.
-pub(crate) fn plan(options: &mut NodeOptions, ceiling: Option<u64>) -> Arc<MemoryMetrics> {
-    let Some(ceiling) = ceiling else {
+/// Divides the memory ceiling into shares, and sets the sizes of the storage engine to theirs.
+pub(crate) fn plan(options: &mut NodeOptions) -> Arc<MemoryMetrics> {
+    let Some(ceiling) = options.memory_bytes else {
         return Arc::default();
     };
     let client_count_max = options.limits.connection_count_max;

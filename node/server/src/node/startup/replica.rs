@@ -7,7 +7,7 @@ use kelp_storage::{Database, Seams, StorageError};
 
 use super::StartedParts;
 use crate::base::memory_plan::MemoryPlan;
-use crate::node::{GROUP, NodeExtras, NodeOptions, ReplicaWatcher, StartError};
+use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::replica::proposer::Proposer;
 use crate::replica::restored::RestoreCheck;
 use crate::replica::rollback::{Exchange, ExchangeParts, GatedBus, PeerPositions, RaftGate};
@@ -78,21 +78,17 @@ pub(in crate::node) fn restore_check(
 }
 
 /// Prepares this node's part among shards.
-pub(in crate::node) fn shards(
-    started: &StartedParts<'_>,
-    proposer: &Arc<Proposer>,
-    extras: &NodeExtras,
-) -> Arc<Shards> {
+pub(in crate::node) fn shards(started: &StartedParts<'_>, proposer: &Arc<Proposer>) -> Arc<Shards> {
     let options = started.options;
     let ports = [
         ("resp", options.resp.is_some()),
-        ("resp_cluster", extras.resp_cluster.is_some()),
-        ("resp_sentinel", extras.resp_sentinel.is_some()),
-        ("resp_socket", extras.resp_socket.is_some()),
+        ("resp_cluster", options.resp_cluster.is_some()),
+        ("resp_sentinel", options.resp_sentinel.is_some()),
+        ("resp_socket", options.resp_socket.is_some()),
         // The process serves this one.
         (
             "health",
-            extras.inherited.iter().any(|(name, _)| name == "health"),
+            options.inherited.iter().any(|(name, _)| name == "health"),
         ),
     ];
     let open = ports.into_iter().filter(|(_, is_open)| *is_open);
@@ -100,9 +96,9 @@ pub(in crate::node) fn shards(
         directory: options.directory.clone(),
         disk_free_min: options.disk_free_min,
         snapshot_rate: options.snapshot_bytes_per_second,
-        takes_backups: extras.backups.is_some(),
+        takes_backups: options.backups.is_some(),
         ports: open.map(|(name, _)| name.to_owned()).collect(),
-        inherited: extras.inherited.clone(),
+        inherited: options.inherited.clone(),
     };
     let (raft, seams) = (started.raft.clone(), started.seams.clone());
     Shards::new(raft, started.bus(), Arc::clone(proposer), seams, host)
