@@ -19,9 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::Rng;
-use kelp_wire::{
-    Expiry, ExtendedRequest, ReadOptions, Request, Revision, SessionToken, Status, WriteOptions,
-};
+use kelp_wire::{Expiry, ReadOptions, Request, Revision, SessionToken, Status, WriteOptions};
 
 use crate::connection::Reply;
 use crate::error::ClientError;
@@ -370,15 +368,6 @@ impl Client {
         &'a self,
         request: Request<'a>,
         options: &RequestOptions,
-    ) -> impl Future<Output = Result<Reply, ClientError>> + Send + 'a {
-        self.call_extended(ExtendedRequest::Plain(request), options)
-    }
-
-    /// As [`Client::call`], for any request.
-    pub(crate) fn call_extended<'a>(
-        &'a self,
-        request: ExtendedRequest<'a>,
-        options: &RequestOptions,
     ) -> impl Future<Output = Result<Reply, ClientError>> + Send + use<'a> {
         let timeout = options.timeout.unwrap_or(self.inner.settings.timeout);
         let request = match self.inner.seen() {
@@ -392,7 +381,7 @@ impl Client {
     async fn call_on(
         &self,
         lane: &Arc<Lane>,
-        request: ExtendedRequest<'_>,
+        request: Request<'_>,
         timeout: Duration,
     ) -> Result<Reply, ClientError> {
         let reply = attempts::run(&self.inner, lane, request, timeout).await?;
@@ -432,7 +421,7 @@ impl PrivateLane {
     /// As [`Client::call`].
     pub(crate) async fn call(
         &self,
-        request: ExtendedRequest<'_>,
+        request: Request<'_>,
         options: &RequestOptions,
     ) -> Result<Reply, ClientError> {
         let timeout = options

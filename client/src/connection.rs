@@ -30,9 +30,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kelp_wire::{
-    ClusterId, Executed, ExtendedRequest, FrameError, HelloReply, Request, RequestError,
-};
+use kelp_wire::{ClusterId, Executed, FrameError, HelloReply, Request, RequestError};
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
 
@@ -197,7 +195,7 @@ struct Handle {
 impl Handle {
     fn try_start(
         self: &Arc<Self>,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         deadline: Instant,
     ) -> Result<Option<PendingReply>, CallError> {
         let slot = self.shared.enter(request, deadline)?;
@@ -267,23 +265,13 @@ impl Connection {
     /// Dropping the future abandons the reply, not the request. Use
     /// [`CallError::executed`] before sending it again.
     pub async fn call(&self, request: &Request<'_>, deadline: Instant) -> Result<Reply, CallError> {
-        self.call_extended(&ExtendedRequest::Plain(*request), deadline)
-            .await
-    }
-
-    /// As [`Connection::call`]. The caller checks the node's features.
-    pub(crate) async fn call_extended(
-        &self,
-        request: &ExtendedRequest<'_>,
-        deadline: Instant,
-    ) -> Result<Reply, CallError> {
-        self.start_extended(request, deadline).await?.await
+        self.start(request, deadline).await?.await
     }
 
     /// Sends a request as soon as the in-flight limit allows it.
-    pub(crate) async fn start_extended(
+    pub(crate) async fn start(
         &self,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         deadline: Instant,
     ) -> Result<PendingReply, CallError> {
         match self.handle.try_start(request, deadline)? {
@@ -301,13 +289,12 @@ impl Connection {
         request: &Request<'_>,
         deadline: Instant,
     ) -> Result<Option<PendingReply>, CallError> {
-        self.handle
-            .try_start(&ExtendedRequest::Plain(*request), deadline)
+        self.handle.try_start(request, deadline)
     }
 
     async fn start_when_ready(
         &self,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         deadline: Instant,
     ) -> Result<PendingReply, CallError> {
         let shared = &self.handle.shared;

@@ -8,9 +8,7 @@
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use kelp_wire::{
-    ExtendedRequest, ReadOptions, Revision, Scan as WireScan, ScanBound, ScanEntries, Status,
-};
+use kelp_wire::{ReadOptions, Request, Revision, Scan as WireScan, ScanBound, ScanEntries, Status};
 
 use crate::client::{Client, PrivateLane};
 use crate::connection::Reply;
@@ -114,11 +112,11 @@ impl Scan {
         if self.is_done {
             return Ok(None);
         }
-        let request = ExtendedRequest::TypedScan(self.request());
+        let request = Request::Scan(self.request());
         let options = &self.options.request;
         let reply = match &self.lane {
             Some(lane) => lane.call(request, options).await?,
-            None => self.client.call_extended(request, options).await?,
+            None => self.client.call(request, options).await?,
         };
         if reply.status != Status::Ok {
             return Err(unexpected("status of a scan"));
@@ -183,6 +181,7 @@ impl Scan {
             bytes: options.page_bytes_max,
             reverse: options.reverse,
             keys_only: options.keys_only,
+            with_types: true,
             snapshot: options.snapshot,
             options: ReadOptions {
                 deadline: None,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use kelp_wire::{ExtendedRequest, Revision, Status, Watch as WireWatch, WatchChanges};
+use kelp_wire::{Request, Revision, Status, Watch as WireWatch, WatchChanges};
 use tokio::time::sleep;
 
 use crate::client::Client;
@@ -132,14 +132,12 @@ impl Watch {
             database: self.options.database,
             key,
             is_prefix,
+            with_types: true,
             after: self.options.after,
             ..WireWatch::default()
         };
         let options = RequestOptions::default();
-        let reply = self
-            .client
-            .call_extended(ExtendedRequest::TypedWatch(watch), &options)
-            .await?;
+        let reply = self.client.call(Request::Watch(watch), &options).await?;
         let (Status::Ok, Some(revision)) = (reply.status, reply.revision) else {
             return Err(unexpected("answer to a watch"));
         };

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kelp_seams::mutant;
-use kelp_wire::{
-    Executed, ExtendedRequest, FEATURE_REDIS, Request, SessionAction, SessionId, Status,
-};
+use kelp_wire::{Executed, Request, SessionAction, SessionId, Status};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::Instrument;
 
@@ -39,7 +37,7 @@ fn answer_time(timeout: Duration) -> Duration {
 pub(super) async fn run(
     inner: &Arc<Inner>,
     lane: &Arc<Lane>,
-    request: ExtendedRequest<'_>,
+    request: Request<'_>,
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let span = tracing::debug_span!("kelp call", operation = request.opcode().name());
@@ -52,14 +50,14 @@ pub(super) async fn run(
 async fn decide(
     inner: &Arc<Inner>,
     lane: &Arc<Lane>,
-    request: ExtendedRequest<'_>,
+    request: Request<'_>,
     timeout: Duration,
     slow: &mut SlowAttempt,
 ) -> Result<Reply, ClientError> {
     let settings = &inner.settings;
     let mut retries = Retries::new(inner, timeout);
     let is_numbered = settings.exactly_once && request.takes_session();
-    let opens_session = matches!(request, ExtendedRequest::Plain(Request::Session { .. }));
+    let opens_session = matches!(request, Request::Session { .. });
     let mut number = None;
     loop {
         if is_numbered && number.is_none() {
@@ -124,7 +122,6 @@ fn open_session(inner: Arc<Inner>, lane: Arc<Lane>) -> BoxFuture<'static, ()> {
             action: SessionAction::Open,
             deadline: None,
         };
-        let open = ExtendedRequest::Plain(open);
         let reply = run(&inner, &lane, open, inner.settings.timeout).await;
         let id = reply.and_then(|reply| reply.revision.ok_or(unexpected("session without id")));
         lane.session.opened(id.map(|id| SessionId::new(id.get())));
@@ -223,7 +220,7 @@ impl Failure {
 
 async fn attempt(
     lane: &Lane,
-    request: ExtendedRequest<'_>,
+    request: Request<'_>,
     retries: &Retries<'_>,
     is_numbered: bool,
     slow: &mut SlowAttempt,
@@ -237,19 +234,6 @@ async fn attempt(
                 Err(error) => Verdict::Decided(Err(error)),
             };
         }
-    };
-    let request = if connection.hello().features & FEATURE_REDIS != 0 {
-        request
-    } else if let Some(plain) = request.plain() {
-        ExtendedRequest::Plain(plain)
-    } else {
-        lane.pass(&connection);
-        let address = connection.address();
-        let reason = format!("{address} runs a release without Redis requests; upgrade all nodes");
-        return Verdict::Retry(Failure {
-            by_node: true,
-            ..Failure::lost(reason)
-        });
     };
     let now = Instant::now();
     let kind = match (request.is_write(), is_numbered) {
@@ -269,7 +253,7 @@ async fn attempt(
         call.await
     } else {
         let request = request.with_deadline(retries.node_time(now, attempt_deadline));
-        connection.call_extended(&request, attempt_deadline).await
+        connection.call(&request, attempt_deadline).await
     };
     let verdict = classify(result, kind);
     let next_node = match &verdict {

@@ -1,7 +1,7 @@
 //! Redis commands over the binary protocol.
 
 use bytes::Bytes;
-use kelp_wire::{Executed, ExtendedRequest, FrameLimits, RedisCommands, WriteOptions};
+use kelp_wire::{Executed, FrameLimits, RedisCommands, Request, WriteOptions};
 
 use super::{Client, value_of};
 use crate::error::ClientError;
@@ -89,13 +89,13 @@ impl Client {
         options: &RequestOptions,
     ) -> Result<Bytes, ClientError> {
         let encoded = RedisCommands::encode(commands);
-        let request = ExtendedRequest::Redis {
+        let request = Request::Redis {
             database: options.database,
             commands: RedisCommands::within(&encoded, &FrameLimits::LARGE)
                 .map_err(ClientError::Invalid)?,
             options: WriteOptions::default(),
         };
-        let reply = self.call_extended(request, options).await?;
+        let reply = self.call(request, options).await?;
         value_of(reply, "status of Redis commands")
     }
 }

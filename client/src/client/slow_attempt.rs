@@ -3,7 +3,7 @@
 //! A session keeps only short replies. If a slow attempt were dropped, its retry could only learn
 //! that the request was executed, although the first node is about to send the whole reply.
 
-use kelp_wire::{Executed, ExtendedRequest, Request};
+use kelp_wire::{Executed, Request};
 use tokio::time::{Instant, timeout_at};
 
 use crate::connection::{CallError, Connection, PendingReply, Reply};
@@ -15,11 +15,8 @@ pub(super) struct SlowAttempt(Option<PendingReply>);
 
 impl SlowAttempt {
     /// Whether to send this numbered write with [`SlowAttempt::call`].
-    pub(super) fn takes(&self, request: &ExtendedRequest<'_>) -> bool {
-        let has_long_reply = matches!(
-            request,
-            ExtendedRequest::Redis { .. } | ExtendedRequest::Plain(Request::Txn { .. })
-        );
+    pub(super) fn takes(&self, request: &Request<'_>) -> bool {
+        let has_long_reply = matches!(request, Request::Redis { .. } | Request::Txn { .. });
         has_long_reply && self.0.is_none()
     }
 
@@ -33,15 +30,14 @@ impl SlowAttempt {
     pub(super) async fn call(
         &mut self,
         connection: &Connection,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         retry_at: Instant,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         let timed_out = CallError::TimedOut {
             executed: Executed::No,
         };
-        let Ok(started) = timeout_at(retry_at, connection.start_extended(request, deadline)).await
-        else {
+        let Ok(started) = timeout_at(retry_at, connection.start(request, deadline)).await else {
             return Err(timed_out);
         };
         let mut pending = started?;

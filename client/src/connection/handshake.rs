@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_wire::{
-    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS,
-    FEATURE_STOP_NOTICE, FrameFault, HELLO_VERSION, Hello, HelloReply, Request, Status,
+    FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault,
+    HELLO_VERSION, Hello, HelloReply, Request, Status,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -151,7 +151,7 @@ async fn exchange_hello(
         ..Hello::default()
     };
     handle
-        .try_start(&ExtendedRequest::Plain(Request::Hello(hello)), deadline)?
+        .try_start(&Request::Hello(hello), deadline)?
         .expect("a fresh connection has capacity for one request")
         .await
 }

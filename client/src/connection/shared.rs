@@ -7,8 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use kelp_wire::{
-    Executed, ExtendedRequest, FrameLimits, Request, RequestId, Response, encode_request,
-    encode_within,
+    Executed, FrameLimits, Request, RequestId, Response, encode_request, encode_within,
 };
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -86,7 +85,7 @@ impl Shared {
     /// Encodes a request and assigns it a slot, unless the in-flight limit is reached.
     pub(super) fn enter(
         &self,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         deadline: Instant,
     ) -> Result<Option<SlotIndex>, CallError> {
         let mut guard = self.lock();

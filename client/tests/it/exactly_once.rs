@@ -99,11 +99,11 @@ async fn a_forgotten_session_is_followed_by_a_new_one() {
 async fn after_a_slow_attempt(status: Status, late: Option<Status>) -> Result<Bytes, ClientError> {
     let (client, mut a, mut b) = with_sessions();
     let nodes = async {
-        let mut first = a.accept_redis().await;
+        let mut first = a.accept().await;
         open_session(&mut first).await;
         let slow = first.next().await;
         assert!(slow.deadline > Some(Duration::from_secs(4)), "{slow:?}");
-        let mut second = b.accept_redis().await;
+        let mut second = b.accept().await;
         let retry = second.next().await;
         assert_eq!(number(&retry), number(&slow));
         second.refuse(&retry, status).await;

@@ -12,7 +12,6 @@ mod limits;
 mod logins;
 mod names;
 mod network;
-mod older_nodes;
 mod scan;
 mod silence;
 mod sockets;

@@ -17,9 +17,9 @@ use kelp_client::{
 };
 use kelp_seams::{Rng, SeededRng};
 use kelp_wire::{
-    ClusterId, Decode, ExtendedRequest, FEATURE_REDIS, FrameLimits, HELLO_VERSION, HelloReply,
-    NodeId, Opcode, ReadOptions, Request, RequestId, Response, ResponseFields, Revision, Status,
-    WriteOptions, decode_extended, decode_request, encode_error, encode_response,
+    ClusterId, Decode, FEATURE_REDIS, FrameLimits, HELLO_VERSION, HelloReply, NodeId, Opcode,
+    ReadOptions, Request, RequestId, Response, ResponseFields, Revision, Status, WriteOptions,
+    decode_request, encode_error, encode_response,
 };
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, WriteHalf, duplex};
 use tokio::sync::mpsc;
@@ -167,14 +167,6 @@ impl Node {
         peer
     }
 
-    /// As [`Node::accept`], for a node that takes Redis commands.
-    pub(crate) async fn accept_redis(&mut self) -> Peer {
-        let mut peer = self.accept_raw().await;
-        let hello = peer.next().await;
-        peer.accept_hello_with(&hello, FEATURE_REDIS).await;
-        peer
-    }
-
     /// The next connection, after a TLS handshake and an accepted hello.
     pub(crate) async fn accept_tls(&mut self, acceptor: &TlsAcceptor) -> io::Result<Peer> {
         let mut peer = self.accept_raw().await;
@@ -222,30 +214,16 @@ pub(crate) struct Received {
 }
 
 impl Received {
-    fn new(id: RequestId, request: &ExtendedRequest<'_>) -> Self {
-        match request {
-            ExtendedRequest::Plain(plain) => Self::plain(id, plain),
-            ExtendedRequest::Redis { options, .. } => Self {
-                id,
-                opcode: request.opcode(),
-                key: Vec::new(),
-                deadline: options.deadline,
-                text: format!("{request:?}"),
-            },
-            _ => panic!("no test expects {request:?}"),
-        }
-    }
-
-    fn plain(id: RequestId, request: &Request<'_>) -> Self {
+    fn new(id: RequestId, request: &Request<'_>) -> Self {
         let (key, deadline) = match request {
             Request::Put { key, options, .. }
             | Request::Delete { key, options, .. }
             | Request::Cas { key, options, .. }
             | Request::Incr { key, options, .. }
             | Request::Expire { key, options, .. } => (key.to_vec(), options.deadline),
-            Request::Batch { options, .. } | Request::Txn { options, .. } => {
-                (Vec::new(), options.deadline)
-            }
+            Request::Batch { options, .. }
+            | Request::Txn { options, .. }
+            | Request::Redis { options, .. } => (Vec::new(), options.deadline),
             Request::Get { key, options, .. } => (key.to_vec(), options.deadline),
             Request::Watch(watch) => (watch.key.to_vec(), watch.deadline),
             Request::Scan(scan) => (scan.cursor.unwrap_or(scan.start).to_vec(), None),
@@ -305,8 +283,6 @@ impl Peer {
                     request,
                     ..
                 } => {
-                    let frame = &self.buffer[..consumed];
-                    let request = decode_extended(request, frame, &FrameLimits::FULL);
                     let received =
                         Received::new(id, &request.expect("clients send sound requests"));
                     self.buffer.advance(consumed);
@@ -354,13 +330,9 @@ impl Peer {
     }
 
     pub(crate) async fn accept_hello(&mut self, hello: &Received) {
-        self.accept_hello_with(hello, 0).await;
-    }
-
-    async fn accept_hello_with(&mut self, hello: &Received, features: u32) {
         let reply = HelloReply {
             version: HELLO_VERSION,
-            features,
+            features: FEATURE_REDIS,
             cluster: CLUSTER,
             node: NodeId::new(1),
         };

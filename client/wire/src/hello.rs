@@ -9,7 +9,7 @@ use crate::{ClusterId, FrameFault, NodeId, RequestError};
 /// The protocol version that this crate speaks.
 pub const HELLO_VERSION: u8 = 1;
 
-/// The feature bit for all forms of [`ExtendedRequest`](crate::ExtendedRequest).
+/// The feature bit for Redis commands, and for scans and watches with types.
 pub const FEATURE_REDIS: u32 = 1;
 
 /// The feature bit for the stop notice: a last response with id 0 and

@@ -76,8 +76,8 @@ pub use operation::{Operation, Operations, Step};
 pub use options::{Consistency, ReadOptions, Session, WriteOptions};
 pub use redis_commands::RedisCommands;
 pub use request::{
-    Decode, ExtendedRequest, Request, Scan, ScanBound, SessionAction, Watch, decode_extended,
-    decode_request, encode_extended, encode_request, encode_within,
+    Decode, Request, Scan, ScanBound, SessionAction, Watch, decode_request, encode_request,
+    encode_within,
 };
 pub use resp::{
     RespArguments, RespEncoder, RespError, RespLimits, RespParser, RespSkipper, RespStep,

@@ -6,7 +6,6 @@
 mod check;
 mod decode;
 mod encode;
-mod extended;
 #[cfg(test)]
 mod tests;
 
@@ -14,13 +13,13 @@ use std::time::Duration;
 
 use crate::options::{ReadOptions, Session, WriteOptions};
 use crate::{
-    Condition, Hello, Opcode, Operations, Revision, SCAN_PAGE_BYTES_DEFAULT, SCAN_PAGE_BYTES_MAX,
-    SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, SessionId, SessionToken, Transaction,
+    Condition, Hello, Opcode, Operations, RedisCommands, Revision, SCAN_PAGE_BYTES_DEFAULT,
+    SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, SessionId, SessionToken,
+    Transaction,
 };
 
-pub use decode::{Decode, decode_extended, decode_request};
-pub use encode::{encode_extended, encode_request, encode_within};
-pub use extended::ExtendedRequest;
+pub use decode::{Decode, decode_request};
+pub use encode::{encode_request, encode_within};
 
 /// The byte after the condition of a cas: put (the value follows) or delete.
 const CAS_PUT: u8 = 1;
@@ -102,6 +101,15 @@ pub enum Request<'a> {
         /// Further options.
         options: WriteOptions,
     },
+    /// Executes Redis commands atomically. The reply's value is RESP2.
+    Redis {
+        /// Number of the logical database.
+        database: u8,
+        /// The commands.
+        commands: RedisCommands<'a>,
+        /// Further options.
+        options: WriteOptions,
+    },
     /// Adds to the decimal integer in a key; an absent key counts as 0.
     Incr {
         /// Number of the logical database.
@@ -166,7 +174,7 @@ impl Request<'_> {
             Self::Delete { .. } => Opcode::Delete,
             Self::Cas { .. } => Opcode::Cas,
             Self::Batch { .. } => Opcode::Batch,
-            Self::Txn { .. } => Opcode::Txn,
+            Self::Txn { .. } | Self::Redis { .. } => Opcode::Txn,
             Self::Incr { .. } => Opcode::Incr,
             Self::Expire { .. } => Opcode::Expire,
             Self::Scan(_) => Opcode::Scan,
@@ -180,13 +188,25 @@ impl Request<'_> {
         }
     }
 
-    /// Whether the request may change data, so that executing it twice may matter.
+    /// Whether its frame has the option `redis`, which needs [`FEATURE_REDIS`](crate::FEATURE_REDIS).
+    pub fn has_redis_option(&self) -> bool {
+        match self {
+            Self::Redis { .. } => true,
+            Self::Scan(scan) => scan.with_types,
+            Self::Watch(watch) => watch.with_types,
+            _ => false,
+        }
+    }
+
+    /// Whether the request may change data, so that executing it twice may matter. Redis commands
+    /// count as writes, because only a node knows what they do.
     pub fn is_write(&self) -> bool {
         match self {
             Self::Put { .. }
             | Self::Delete { .. }
             | Self::Cas { .. }
             | Self::Batch { .. }
+            | Self::Redis { .. }
             | Self::Incr { .. }
             | Self::Expire { .. }
             | Self::Members { .. } => true,
@@ -219,6 +239,7 @@ impl Request<'_> {
             | Self::Cas { options, .. }
             | Self::Batch { options, .. }
             | Self::Txn { options, .. }
+            | Self::Redis { options, .. }
             | Self::Incr { options, .. }
             | Self::Expire { options, .. } => {
                 options.deadline = Some(deadline);
@@ -275,6 +296,7 @@ impl Request<'_> {
             | Self::Cas { options, .. }
             | Self::Batch { options, .. }
             | Self::Txn { options, .. }
+            | Self::Redis { options, .. }
             | Self::Incr { options, .. }
             | Self::Expire { options, .. } = &mut self
         {
@@ -302,6 +324,8 @@ pub struct Watch<'a> {
     pub key: &'a [u8],
     /// Whether `key` is a prefix.
     pub is_prefix: bool,
+    /// Name the type of a changed collection.
+    pub with_types: bool,
     /// Return the changes after this revision; `None` starts from now.
     pub after: Option<Revision>,
     /// The approximate size limit of the response.
@@ -336,6 +360,10 @@ pub enum ScanBound<'a> {
 /// replaces the bound at which the scan started, so with a cursor `start` is empty or, in reverse,
 /// `bound` is [`ScanBound::Unbounded`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an option of the protocol"
+)]
 pub struct Scan<'a> {
     /// Number of the logical database.
     pub database: u8,
@@ -353,6 +381,8 @@ pub struct Scan<'a> {
     pub reverse: bool,
     /// Without values.
     pub keys_only: bool,
+    /// Also list collections, with their types.
+    pub with_types: bool,
     /// Read all pages from one snapshot.
     pub snapshot: bool,
     /// Further options.

@@ -12,8 +12,8 @@ use kelp_client::{
 };
 use kelp_node::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{
-    ExtendedRequest, RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction,
-    SessionId, VALUE_BYTES_MAX, Watch, WriteOptions, encode_extended,
+    RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction, SessionId,
+    VALUE_BYTES_MAX, Watch, WriteOptions, encode_request,
 };
 
 use crate::cluster::{ClusterOptions, TestCluster, assert_refused, eventually_async, long_timeout};
@@ -96,14 +96,14 @@ async fn a_repeated_request_of_a_session_is_executed_once() -> Result<(), Client
         floor: 1,
     };
     let push = RedisCommands::encode(&commands("RPUSH l b"));
-    let request = ExtendedRequest::Redis {
+    let request = Request::Redis {
         database: 0,
         commands: RedisCommands::new(&push).unwrap(),
         options: WriteOptions::default(),
     };
     let (mut frames, request) = (hello(), request.in_session(session));
     for id in [7, 8] {
-        encode_extended(&mut frames, RequestId::new(id), &request).unwrap();
+        encode_request(&mut frames, RequestId::new(id), &request).unwrap();
     }
     let mut connection = RawConnection::open(&cluster.nodes[0].member.client);
     connection.send(&frames);

@@ -5,20 +5,14 @@
 
 use super::check::{check_parts, check_request};
 use super::{
-    CAS_DELETE, CAS_PUT, ExtendedRequest, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound,
-    SessionAction, Watch,
+    CAS_DELETE, CAS_PUT, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound, SessionAction,
+    Watch,
 };
 use crate::options::{RawOptions, tag};
 use crate::{
     Condition, Expiry, FrameError, FrameFault, FrameLimits, HEADER_BYTES, Hello, MAGIC, Opcode,
     Operations, OptionFault, RedisCommands, RequestError, RequestHeader, RequestId, SessionId,
     Transaction,
-};
-
-/// The refusal of a request that only [`decode_extended`] reads.
-const EXTENDED: RequestError = RequestError::BadOption {
-    tag: tag::REDIS,
-    fault: OptionFault::Unknown,
 };
 
 /// The result of [`decode_request`].
@@ -117,66 +111,24 @@ fn decode_options(
     RawOptions::decode(opcode, extra)
 }
 
-/// Reads the request of a complete frame that [`decode_request`] has refused for its option `redis`.
-/// Any other result of `decode_request` is passed on.
-///
-/// # Errors
-/// The request is invalid; the connection stays usable.
-#[inline]
-pub fn decode_extended<'a>(
-    decoded: Result<Request<'a>, RequestError>,
-    frame: &'a [u8],
-    limits: &FrameLimits,
-) -> Result<ExtendedRequest<'a>, RequestError> {
-    if !matches!(decoded, Err(EXTENDED)) {
-        return decoded.map(ExtendedRequest::Plain);
-    }
-    let (head, body) = frame.split_first_chunk().ok_or(EXTENDED)?;
-    let header = RequestHeader::decode(head);
-    if header.frame_bytes() != frame.len() as u64 {
-        return Err(EXTENDED);
-    }
-    let (opcode, options, key, value) = split_body(&header, body, limits)?;
-    if opcode == Opcode::Txn {
-        check_parts(opcode, &options, key, &[], limits)?;
-        return Ok(ExtendedRequest::Redis {
-            database: options.database,
-            commands: RedisCommands::within(value, limits)?,
-            options: options.write_options(),
-        });
-    }
-    Ok(match request_of(opcode, &options, key, value, limits)? {
-        Request::Scan(scan) => ExtendedRequest::TypedScan(scan),
-        Request::Watch(watch) => ExtendedRequest::TypedWatch(watch),
-        request => ExtendedRequest::Plain(request),
-    })
-}
-
-/// The opcode, options, key and value.
-type Body<'a> = (Opcode, RawOptions, &'a [u8], &'a [u8]);
-
-#[inline]
-fn split_body<'a>(
-    header: &RequestHeader,
-    body: &'a [u8],
-    limits: &FrameLimits,
-) -> Result<Body<'a>, RequestError> {
-    let opcode = Opcode::from_byte(header.opcode).ok_or(RequestError::UnsupportedOpcode {
-        opcode: header.opcode,
-    })?;
-    let (extra, body) = body.split_at(usize::from(header.extra_bytes));
-    let (key, value) = body.split_at(usize::from(header.key_bytes));
-    Ok((opcode, decode_options(opcode, extra, limits)?, key, value))
-}
-
 fn decode_body<'a>(
     header: &RequestHeader,
     body: &'a [u8],
     limits: &FrameLimits,
 ) -> Result<Request<'a>, RequestError> {
-    let (opcode, options, key, value) = split_body(header, body, limits)?;
-    if options.has(tag::REDIS) {
-        return Err(EXTENDED);
+    let opcode = Opcode::from_byte(header.opcode).ok_or(RequestError::UnsupportedOpcode {
+        opcode: header.opcode,
+    })?;
+    let (extra, body) = body.split_at(usize::from(header.extra_bytes));
+    let (key, value) = body.split_at(usize::from(header.key_bytes));
+    let options = decode_options(opcode, extra, limits)?;
+    if opcode == Opcode::Txn && options.has(tag::REDIS) {
+        check_parts(opcode, &options, key, &[], limits)?;
+        return Ok(Request::Redis {
+            database: options.database,
+            commands: RedisCommands::within(value, limits)?,
+            options: options.write_options(),
+        });
     }
     request_of(opcode, &options, key, value, limits)
 }
@@ -252,6 +204,7 @@ fn request_of<'a>(
             database,
             key,
             is_prefix: options.has(tag::PREFIX),
+            with_types: options.has(tag::REDIS),
             after: options.after,
             bytes: options.bytes,
             deadline,
@@ -321,6 +274,7 @@ fn scan_of<'a>(options: &RawOptions, key: &'a [u8], value: &'a [u8]) -> Scan<'a>
         bytes: options.bytes,
         reverse,
         keys_only: options.has(tag::KEYS_ONLY),
+        with_types: options.has(tag::REDIS),
         snapshot: options.has(tag::SNAPSHOT),
         options: options.read_options(),
     }

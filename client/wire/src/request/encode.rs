@@ -6,8 +6,8 @@ use bytes::{BufMut, BytesMut};
 
 use super::check::{check_parts, check_request, check_value};
 use super::{
-    CAS_DELETE, CAS_PUT, ExtendedRequest, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound,
-    SessionAction, Watch,
+    CAS_DELETE, CAS_PUT, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound, SessionAction,
+    Watch,
 };
 use crate::options::{RawOptions, ReadOptions, WriteOptions, tag};
 use crate::{FrameLimits, HEADER_BYTES, MAGIC, Opcode, RequestError, RequestHeader, RequestId};
@@ -112,6 +112,11 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
             transaction,
             options,
         } => Parts::of_value(raw_write(database, options), transaction.as_bytes()),
+        Request::Redis {
+            database,
+            commands,
+            options,
+        } => Parts::of_value(raw_write(database, options), commands.as_bytes()),
         Request::Watch(watch) => watch_parts(&watch),
         Request::Scan(scan) => scan_parts(&scan),
     }
@@ -216,6 +221,11 @@ fn encode_value(
                 out.put_u64(session.get());
             }
         },
+        // They have a limit of their own, which is checked already.
+        Request::Redis { .. } => {
+            out.put_slice(value);
+            return Ok(());
+        }
         _ => out.put_slice(value),
     }
     check_value(&out[start..], limits)
@@ -230,60 +240,23 @@ pub fn encode_request(
     id: RequestId,
     request: &Request<'_>,
 ) -> Result<(), RequestError> {
-    encode_plain(out, id, request, &FrameLimits::FULL)
-}
-
-fn encode_plain(
-    out: &mut BytesMut,
-    id: RequestId,
-    request: &Request<'_>,
-    limits: &FrameLimits,
-) -> Result<(), RequestError> {
-    let parts = checked_parts(request, limits)?;
-    put_frame(out, id, request.opcode(), &parts, |out| {
-        encode_value(request, parts.value, limits, out)
-    })
-}
-
-/// As [`encode_request`], for any request.
-///
-/// # Errors
-/// The request breaks a limit of the protocol; `out` is as it was.
-pub fn encode_extended(
-    out: &mut BytesMut,
-    id: RequestId,
-    request: &ExtendedRequest<'_>,
-) -> Result<(), RequestError> {
     encode_within(out, id, request, &FrameLimits::FULL)
 }
 
-/// As [`encode_extended`], for a connection with other limits.
+/// As [`encode_request`], for a connection with other limits.
 ///
 /// # Errors
 /// The request breaks one of `limits`; `out` is as it was.
 pub fn encode_within(
     out: &mut BytesMut,
     id: RequestId,
-    request: &ExtendedRequest<'_>,
+    request: &Request<'_>,
     limits: &FrameLimits,
 ) -> Result<(), RequestError> {
-    let mut parts = match request {
-        ExtendedRequest::Plain(request) => return encode_plain(out, id, request, limits),
-        ExtendedRequest::TypedScan(scan) => checked_parts(&Request::Scan(*scan), limits)?,
-        ExtendedRequest::TypedWatch(watch) => checked_parts(&Request::Watch(*watch), limits)?,
-        ExtendedRequest::Redis {
-            database,
-            commands,
-            options,
-        } => {
-            commands.check_length(limits)?;
-            Parts::of_value(raw_write(*database, *options), commands.as_bytes())
-        }
-    };
-    parts.options.switch(tag::REDIS, true);
+    let mut parts = checked_parts(request, limits)?;
+    parts.options.switch(tag::REDIS, request.has_redis_option());
     put_frame(out, id, request.opcode(), &parts, |out| {
-        out.put_slice(parts.value);
-        Ok(())
+        encode_value(request, parts.value, limits, out)
     })
 }
 
@@ -301,7 +274,10 @@ fn checked_parts<'a>(
     }
     let opcode = request.opcode();
     let parts = parts_of(request);
-    check_parts(opcode, &parts.options, parts.key, parts.value, limits)?;
+    match request {
+        Request::Redis { commands, .. } => commands.check_length(limits)?,
+        _ => check_parts(opcode, &parts.options, parts.key, parts.value, limits)?,
+    }
     check_request(request, limits)?;
     Ok(parts)
 }

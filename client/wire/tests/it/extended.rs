@@ -4,42 +4,45 @@ use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
 use kelp_wire::{
-    CollectionType, Decode, ExtendedRequest, FrameLimits, REDIS_COMMANDS_BYTES_MAX, RedisCommands,
+    CollectionType, Decode, FrameLimits, REDIS_COMMANDS_BYTES_MAX, RedisCommands, Request,
     RequestId, Revision, Scan, ScanEntries, ScanEntry, Status, Watch, WatchChange, WatchChanges,
-    WithoutValue, WriteOptions, decode_extended, decode_request, encode_extended,
+    WithoutValue, WriteOptions, decode_request, encode_request,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 #[test]
-fn extended_forms_keep_their_bytes_and_plain_decoders_refuse_them() {
+fn forms_with_the_redis_option_keep_their_bytes() {
     let encoded = RedisCommands::encode(&[vec!["LLEN".into(), "k".into()]]);
-    let redis = ExtendedRequest::Redis {
+    let redis = Request::Redis {
         database: 3,
         commands: RedisCommands::new(&encoded).unwrap(),
         options: WriteOptions::default(),
     };
     let watch = Watch {
         key: b"k",
+        with_types: true,
         ..Watch::default()
+    };
+    let scan = Scan {
+        with_types: true,
+        ..Scan::default()
     };
     let mut text = String::new();
     for (name, sent) in [
         ("redis", redis),
-        ("typed_scan", ExtendedRequest::TypedScan(Scan::default())),
-        ("typed_watch", ExtendedRequest::TypedWatch(watch)),
+        ("typed_scan", Request::Scan(scan)),
+        ("typed_watch", Request::Watch(watch)),
     ] {
         let mut frame = BytesMut::new();
-        encode_extended(&mut frame, RequestId::new(1), &sent).unwrap();
+        encode_request(&mut frame, RequestId::new(1), &sent).unwrap();
         writeln!(text, "request_{name} {frame:x}").unwrap();
         let limits = &FrameLimits::FULL;
         let Ok(Decode::Frame { request, .. }) = decode_request(&frame, limits) else {
             panic!("{name} is not a frame")
         };
-        assert!(request.is_err());
-        assert!(decode_extended(request.clone(), &frame[..17], limits).is_err());
-        assert_eq!(decode_extended(request, &frame, limits), Ok(sent));
+        assert_eq!(request, Ok(sent));
     }
     let entry = ScanEntry {
         key: b"k",

@@ -95,6 +95,7 @@ impl Parts {
                 database,
                 key,
                 is_prefix: self.switches[0],
+                with_types: self.switches[2],
                 after: self.switches[1].then(|| Revision::new(u64::from(self.features))),
                 bytes: self.bytes,
                 deadline: options.deadline,
@@ -123,6 +124,7 @@ impl Parts {
             bytes: self.bytes,
             reverse,
             keys_only,
+            with_types: self.features % 2 == 1,
             snapshot: self.limit.is_some_and(|limit| limit % 2 == 0),
             options: self.read,
         }

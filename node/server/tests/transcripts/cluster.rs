@@ -9,7 +9,7 @@ use kelp_server::administration::{AccessRequest, ShardRequest, SplitRequest};
 use kelp_server::members::{ChangeRequest, RequestedChange};
 use kelp_server::node::Node;
 use kelp_server::testing::local::{CLIENT_PORT, HTTP_PORT, LocalCluster, address, member};
-use kelp_wire::{ExtendedRequest, Request, Status};
+use kelp_wire::{Request, Status};
 
 use crate::connection::Connection;
 use crate::machine::Machine;
@@ -142,10 +142,10 @@ impl Cluster {
     pub(crate) fn demand(&mut self, number: u8, json: &str) -> String {
         let (mut connection, mut response) = (self.connect(1, number, CLIENT_PORT), None);
         connection.greet("", "");
-        connection.request(&ExtendedRequest::Plain(Request::Members {
+        connection.request(&Request::Members {
             change: json.as_bytes(),
             deadline: Some(WAIT_TIME_MAX),
-        }));
+        });
         self.until(json, &mut |_| {
             connection.transfer();
             response = connection.response();

@@ -7,8 +7,8 @@ use futures_util::FutureExt;
 use kelp_client::BoxStream;
 use kelp_redis::Reply;
 use kelp_wire::{
-    DecodeResponse, ExtendedRequest, FEATURE_REDIS, FrameLimits, Hello, ReadOptions, RedisCommands,
-    Request, RequestId, RespVersion, Status, WriteOptions, decode_response, encode_extended,
+    DecodeResponse, FEATURE_REDIS, FrameLimits, Hello, ReadOptions, RedisCommands, Request,
+    RequestId, RespVersion, Status, WriteOptions, decode_response, encode_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -40,18 +40,18 @@ impl Connection {
 
     /// Begins the protocol of the client port.
     pub(crate) fn greet(&mut self, user: &str, password: &str) {
-        self.request(&ExtendedRequest::Plain(Request::Hello(Hello {
+        self.request(&Request::Hello(Hello {
             features: FEATURE_REDIS,
             user,
             password: password.as_bytes(),
             ..Hello::default()
-        })));
+        }));
     }
 
-    pub(crate) fn request(&mut self, request: &ExtendedRequest<'_>) {
+    pub(crate) fn request(&mut self, request: &Request<'_>) {
         let id = self.last_id.get_or_insert(0);
         *id += 1;
-        encode_extended(&mut self.output, RequestId::new(*id), request).unwrap();
+        encode_request(&mut self.output, RequestId::new(*id), request).unwrap();
     }
 
     pub(crate) fn send_bytes(&mut self, bytes: &[u8]) {
@@ -69,19 +69,19 @@ impl Connection {
         let (database, options) = (0, WriteOptions::default());
         let encoded = RedisCommands::encode(&commands);
         self.request(&match &commands.concat()[..] {
-            [name, key, value] if name == ".put" => ExtendedRequest::Plain(Request::Put {
+            [name, key, value] if name == ".put" => Request::Put {
                 database,
                 key,
                 value,
                 options,
-            }),
-            [name, key] if name == ".get" => ExtendedRequest::Plain(Request::Get {
+            },
+            [name, key] if name == ".get" => Request::Get {
                 database,
                 key,
                 without_value: false,
                 options: ReadOptions::default(),
-            }),
-            _ => ExtendedRequest::Redis {
+            },
+            _ => Request::Redis {
                 database,
                 commands: RedisCommands::new(&encoded).unwrap(),
                 options,

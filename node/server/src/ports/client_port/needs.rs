@@ -8,7 +8,7 @@ use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_redis::command::Command;
 use kelp_redis::restore_step;
 use kelp_redis::shard::needs_map;
-use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
+use kelp_wire::{Operations, Request, RespVersion, Watch, key_after_prefix};
 
 use crate::access::RightsCheck;
 use crate::observe::reports::{ReportKind, ReportRequest};
@@ -19,52 +19,23 @@ use crate::ports::shard::{expiry_in_log, operation_of_step};
 
 /// Checks a request. One that is invalid passes, and is refused by the code that reads it.
 #[inline]
-pub(super) fn check(
-    rights: &Rights,
-    request: &ExtendedRequest<'_>,
-) -> Result<RightsCheck, MissingRight> {
-    match request {
-        ExtendedRequest::Plain(request) => check_plain(rights, request),
-        ExtendedRequest::Redis {
-            database, commands, ..
-        } => {
-            let request = kelp_redis::Request {
-                is_transaction: true,
-                commands: commands.to_vec(),
-                ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
-            };
-            rights.check_request_in(*database, &request)?;
-            // Apply trusts the state of a step, so a wrong one can leave a malformed key.
-            if matches!(&request.commands[..], [only] if restore_step(only).is_some()) {
-                rights.check_all_keys(Action::Set, KeyAccess::Write)?;
-            }
-            if *database != 0 {
-                rights.check_named_database(*database)?;
-            }
-            Ok(RightsCheck::Repeated)
-        }
-        // The enum is not exhaustive. A form without a plain one is refused as unsupported.
-        other => other.plain().map_or(Ok(RightsCheck::Repeated), |plain| {
-            check_plain(rights, &plain)
-        }),
-    }
-}
-
-/// Whether a node that has not applied the map of shards would execute it wrongly.
-pub(super) fn map(request: &ExtendedRequest<'_>) -> bool {
-    let is_such =
-        |words: &Vec<_>| Command::resolve(words).is_ok_and(|own| needs_map(own.innermost(words).0));
-    matches!(request, ExtendedRequest::Redis { commands, .. } if commands.to_vec().iter().any(is_such))
-}
-
-#[inline]
-fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, MissingRight> {
+pub(super) fn check(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, MissingRight> {
     let database = database_of(request);
     let checked = check_action(rights, database.unwrap_or(0), request)?;
-    if let Some(database) = database {
+    // Redis commands name a database only by selecting another one than 0.
+    if let Some(database) = database
+        && !matches!(request, Request::Redis { database: 0, .. })
+    {
         rights.check_named_database(database)?;
     }
     Ok(checked)
+}
+
+/// Whether a node that has not applied the map of shards would execute it wrongly.
+pub(super) fn map(request: &Request<'_>) -> bool {
+    let is_such =
+        |words: &Vec<_>| Command::resolve(words).is_ok_and(|own| needs_map(own.innermost(words).0));
+    matches!(request, Request::Redis { commands, .. } if commands.to_vec().iter().any(is_such))
 }
 
 #[inline]
@@ -77,7 +48,8 @@ pub(super) fn database_of(request: &Request<'_>) -> Option<u8> {
         | Request::Incr { database, .. }
         | Request::Cas { database, .. }
         | Request::Batch { database, .. }
-        | Request::Txn { database, .. } => Some(database),
+        | Request::Txn { database, .. }
+        | Request::Redis { database, .. } => Some(database),
         Request::Scan(scan) => Some(scan.database),
         Request::Watch(watch) => Some(watch.database),
         Request::Hello(_)
@@ -127,6 +99,19 @@ fn check_action(
             .try_for_each(|compared| check_key(Action::Get, compared.key, KeyAccess::Read))
             .and_then(|()| check_steps(rights, database, transaction.then))
             .and_then(|()| check_steps(rights, database, transaction.otherwise)),
+        Request::Redis { commands, .. } => {
+            let request = kelp_redis::Request {
+                is_transaction: true,
+                commands: commands.to_vec(),
+                ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
+            };
+            rights.check_request_in(database, &request)?;
+            // Apply trusts the state of a step, so a wrong one can leave a malformed key.
+            if matches!(&request.commands[..], [only] if restore_step(only).is_some()) {
+                rights.check_all_keys(Action::Set, KeyAccess::Write)?;
+            }
+            Ok(())
+        }
         Request::Scan(scan) => check_scan(rights, &scan),
         Request::Watch(watch) => check_watch(rights, &watch),
         Request::Status => return finally(Action::Status),

@@ -23,8 +23,7 @@ use kelp_raft::{GroupId, LogIndex, ReadError, ReplyStatus, StateError, StateView
 use kelp_seams::Monotonic;
 use kelp_wire::{
     Decode, FrameError, FrameFault, FrameLimits, LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
-    Opcode, REPLY_BYTES_MAX, RequestHeader, RequestId, Status, VALUE_BYTES_MAX, decode_extended,
-    decode_request,
+    Opcode, REPLY_BYTES_MAX, RequestHeader, RequestId, Status, VALUE_BYTES_MAX, decode_request,
 };
 use tokio::sync::watch;
 
@@ -228,7 +227,6 @@ impl ProtocolSession for Session {
                 opcode,
                 request,
             }) => {
-                let request = decode_extended(request, &input[..consumed], &limits);
                 let flow = copy_step(consumed, || {
                     self.request(id, opcode, &input[..consumed], request)
                 });

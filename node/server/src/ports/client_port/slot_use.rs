@@ -2,18 +2,14 @@
 
 use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
-use kelp_wire::{ExtendedRequest, Operations, Request};
+use kelp_wire::{Operations, Request};
 
 use super::needs::database_of;
 use crate::replica::shard::{RequestSampler, SlotRequests};
 
 #[cold]
-pub(super) fn sample(
-    sampler: &mut RequestSampler,
-    requests: &SlotRequests,
-    request: &ExtendedRequest<'_>,
-) {
-    if let ExtendedRequest::Redis {
+pub(super) fn sample(sampler: &mut RequestSampler, requests: &SlotRequests, request: &Request<'_>) {
+    if let Request::Redis {
         database, commands, ..
     } = request
     {
@@ -24,10 +20,8 @@ pub(super) fn sample(
         });
         let keys: Vec<_> = keys.flatten().map(|key| &key[..]).collect();
         sampler.add(requests, *database, &keys);
-    } else if let Some(plain) = request.plain()
-        && let Some(database) = database_of(&plain)
-    {
-        sampler.add(requests, database, &keys_of(&plain));
+    } else if let Some(database) = database_of(request) {
+        sampler.add(requests, database, &keys_of(request));
     } else {
         sampler.add(requests, 0, &[]);
     }

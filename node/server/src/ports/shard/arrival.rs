@@ -7,7 +7,7 @@ use kelp_redis::command::Command;
 use kelp_redis::shard::{
     Cause, Scope, Sent, Violation, check_command, check_transaction, has_only_one_key,
 };
-use kelp_wire::{ExtendedRequest, Operations, Request};
+use kelp_wire::{Operations, Request};
 
 use super::operation_of_step;
 use crate::ports::connections::PortContext;
@@ -46,8 +46,8 @@ pub(crate) fn check_redis<'a>(
 }
 
 /// Checks a request of the client port.
-pub(crate) fn check_binary(request: &ExtendedRequest<'_>) -> Result<Scope, Violation> {
-    if let ExtendedRequest::Redis {
+pub(crate) fn check_binary(request: &Request<'_>) -> Result<Scope, Violation> {
+    if let Request::Redis {
         database, commands, ..
     } = request
     {
@@ -61,27 +61,27 @@ pub(crate) fn check_binary(request: &ExtendedRequest<'_>) -> Result<Scope, Viola
         };
     }
     let mut scope = Scope::Empty;
-    let (name, added) = match request.plain() {
-        Some(Request::Batch {
+    let (name, added) = match *request {
+        Request::Batch {
             database,
             operations,
             ..
-        }) => ("batch", add_steps(&mut scope, database, operations)),
-        Some(Request::Txn {
+        } => ("batch", add_steps(&mut scope, database, operations)),
+        Request::Txn {
             database,
             transaction,
             ..
-        }) => {
+        } => {
             let added = (transaction.comparisons())
                 .try_for_each(|compared| scope.add_key(database, compared.key))
                 .and_then(|()| add_steps(&mut scope, database, transaction.then))
                 .and_then(|()| add_steps(&mut scope, database, transaction.otherwise));
             ("txn", added)
         }
-        Some(Request::Watch(watch)) if watch.is_prefix => {
+        Request::Watch(watch) if watch.is_prefix => {
             ("prefix watch", scope.add_prefix(watch.database, watch.key))
         }
-        Some(Request::Scan(scan)) if let Some((first, end)) = snapshot_range(&scan) => (
+        Request::Scan(scan) if let Some((first, end)) = snapshot_range(&scan) => (
             "snapshot scan",
             scope.add_range(scan.database, &first, end.as_deref()),
         ),

@@ -3,8 +3,8 @@
 use bytes::BytesMut;
 use kelp_client::{Content, ScanOptions};
 use kelp_wire::{
-    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_REDIS, Hello, Request, RequestId, Scan,
-    ScanBound, Watch, encode_extended,
+    FEATURE_LARGE_VALUES, FEATURE_REDIS, Hello, Request, RequestId, Scan, ScanBound, Watch,
+    encode_request,
 };
 
 use super::*;
@@ -183,12 +183,14 @@ fn a_very_long_string_of_another_shard_is_listed_and_watched_or_refused() {
     };
     old.ask(&request(1, &Request::Hello(hello)));
     let scan = |prefix| {
-        ExtendedRequest::TypedScan(Scan {
+        Request::Scan(Scan {
+            with_types: true,
             bound: ScanBound::Prefix(prefix),
             ..Scan::default()
         })
     };
-    let watch = ExtendedRequest::TypedWatch(Watch {
+    let watch = Request::Watch(Watch {
+        with_types: true,
         key: b"{a}",
         is_prefix: true,
         after,
@@ -200,7 +202,7 @@ fn a_very_long_string_of_another_shard_is_listed_and_watched_or_refused() {
         (watch, Status::RevisionGone),
     ] {
         let mut frame = BytesMut::new();
-        encode_extended(&mut frame, RequestId::new(2), &sent).unwrap();
+        encode_request(&mut frame, RequestId::new(2), &sent).unwrap();
         let refused = old.ask(&frame);
         assert_eq!(refused.status, status, "{}", refused.text());
         assert!(refused.text().ends_with("upgrade the client"));

@@ -12,9 +12,7 @@ use bytes::{Bytes, BytesMut};
 use kelp_raft::shard::{Coverage, Served, SharedTable, Target, origin_of};
 use kelp_raft::{GroupId, Raft};
 use kelp_redis::command::Command;
-use kelp_wire::{
-    ExtendedRequest, Request, RequestId, RespVersion, ResponseHeader, SessionAction, Status,
-};
+use kelp_wire::{Request, RequestId, RespVersion, ResponseHeader, SessionAction, Status};
 
 use super::{Replies, RequestMark, SessionLane};
 use crate::access::AccessGate;
@@ -104,7 +102,7 @@ impl Relay {
     pub(super) fn destination_of(
         &mut self,
         served: Served,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         takes_large: bool,
         lane: &SessionLane,
         gate: &AccessGate,
@@ -326,20 +324,12 @@ impl ShardStream {
     }
 }
 
-fn destination(
-    raft: &Raft,
-    served: Served,
-    request: &ExtendedRequest<'_>,
-    hops: u8,
-) -> Destination {
-    let locality = match (request.plain(), request) {
-        (
-            Some(Request::Session {
-                action: SessionAction::Close(session),
-                ..
-            }),
-            _,
-        ) => {
+fn destination(raft: &Raft, served: Served, request: &Request<'_>, hops: u8) -> Destination {
+    let locality = match *request {
+        Request::Session {
+            action: SessionAction::Close(session),
+            ..
+        } => {
             let shard = origin_of(session);
             let is_other = raft
                 .shard_state()
@@ -350,19 +340,15 @@ fn destination(
                 Destination::Here
             };
         }
-        (Some(plain), _) => Locality::of_request(served, &plain),
-        (
-            None,
-            ExtendedRequest::Redis {
-                database, commands, ..
-            },
-        ) => locality_of_redis(
+        Request::Redis {
+            database, commands, ..
+        } => locality_of_redis(
             OwnSlots::new(raft, served),
-            *database,
+            database,
             commands.to_vec(),
             hops,
         ),
-        (None, _) => Locality::Here,
+        _ => Locality::of_request(served, request),
     };
     let owner = |target: Target| Owner::of(raft, target, Coverage::Cluster);
     match locality {

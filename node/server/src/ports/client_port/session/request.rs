@@ -10,8 +10,8 @@ use kelp_raft::{
     command_bytes_max,
 };
 use kelp_wire::{
-    Consistency, ExtendedRequest, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError,
-    RequestId, Scan, SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
+    Consistency, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError, RequestId, Scan,
+    SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
 };
 
 use super::relay::Destination;
@@ -50,7 +50,7 @@ impl Session {
         id: RequestId,
         opcode: u8,
         frame: &[u8],
-        request: Result<ExtendedRequest<'_>, RequestError>,
+        request: Result<Request<'_>, RequestError>,
     ) -> Option<Flow> {
         let is_early = !self.is_greeted() && opcode != Opcode::Hello.to_byte();
         let request = match request {
@@ -68,7 +68,6 @@ impl Session {
             }
         };
         let (started, bytes) = (self.port.clock.monotonic(), frame.len());
-        let plain = request.plain();
         let mark = RequestMark {
             id,
             opcode: request.opcode(),
@@ -76,15 +75,15 @@ impl Session {
             bytes,
             token: None,
             shard: self.port.replica.group,
-            key: KeyStart::of(plain.as_ref().map_or(&[], Request::key)),
+            key: KeyStart::of(request.key()),
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
-            is_redis: !matches!(request, ExtendedRequest::Plain(_)),
+            is_redis: request.has_redis_option(),
             takes_large: self.greeting.takes_large,
             takes_omitted: self.greeting.takes_omitted,
             kind: RequestKind::of(request.opcode()),
         };
-        if let Some(Request::Hello(hello)) = plain {
+        if let Request::Hello(hello) = request {
             return self.greeting.hello(
                 mark,
                 &hello,
@@ -127,22 +126,8 @@ impl Session {
                 &request,
             );
         }
-        match (plain, request) {
-            _ if destination != Destination::Here
-                && self.divert(destination, mark, &request, frame) => {}
-            (Some(plain), _) => self.dispatch(mark, plain),
-            (
-                None,
-                ExtendedRequest::Redis {
-                    database,
-                    commands,
-                    options,
-                },
-            ) => self.redis(mark, database, commands, &options),
-            (None, _) => {
-                self.replies
-                    .refuse(mark, Status::Unsupported, "the request is not supported");
-            }
+        if destination == Destination::Here || !self.divert(destination, mark, &request, frame) {
+            self.dispatch(mark, request);
         }
         Some(Flow::Continue)
     }
@@ -153,7 +138,7 @@ impl Session {
         &mut self,
         destination: Destination,
         mut mark: RequestMark,
-        request: &ExtendedRequest<'_>,
+        request: &Request<'_>,
         frame: &[u8],
     ) -> bool {
         if !request.is_write() && mark.kind == RequestKind::Write {
@@ -174,7 +159,7 @@ impl Session {
         true
     }
 
-    fn spread(&mut self, mark: RequestMark, request: &ExtendedRequest<'_>) {
+    fn spread(&mut self, mark: RequestMark, request: &Request<'_>) {
         let shards = AllShards {
             services: &self.services,
             origin: self.relay.origin(&self.gate, mark.takes_large),
@@ -284,6 +269,11 @@ impl Session {
                 transaction,
                 options,
             } => self.transaction(mark, database, transaction, &options),
+            Request::Redis {
+                database,
+                commands,
+                options,
+            } => self.redis(mark, database, commands, &options),
             Request::Watch(watch) => self.watch(mark, &watch),
             Request::Session { action, deadline } => self.session(mark, action, deadline),
             Request::Scan(scan) => self.scan(mark, &scan),

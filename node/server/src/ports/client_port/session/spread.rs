@@ -9,7 +9,7 @@ use kelp_raft::{Operation, ReplyStatus};
 use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
 use kelp_redis::{Reply, Request};
-use kelp_wire::{ExtendedRequest, RespVersion, Scan, Status, WriteOptions};
+use kelp_wire::{RespVersion, Scan, Status, WriteOptions};
 
 use super::replies::scan_refusal;
 use super::request::deadline_of;
@@ -43,18 +43,15 @@ impl AllShards<'_> {
     pub(super) fn job(
         &self,
         mark: RequestMark,
-        request: &ExtendedRequest<'_>,
+        request: &kelp_wire::Request<'_>,
     ) -> Result<Job, Refusal> {
-        match (request.plain(), request) {
-            (Some(kelp_wire::Request::Scan(scan)), _) => self.scan(mark, &scan),
-            (
-                _,
-                ExtendedRequest::Redis {
-                    database,
-                    commands,
-                    options,
-                },
-            ) => self.redis(mark, *database, commands.to_vec(), options),
+        match request {
+            kelp_wire::Request::Scan(scan) => self.scan(mark, scan),
+            kelp_wire::Request::Redis {
+                database,
+                commands,
+                options,
+            } => self.redis(mark, *database, commands.to_vec(), options),
             _ => {
                 let text = "with several shards, it needs a prefix with a {tag}";
                 Err((Status::BadRequest, text.to_owned()))
