@@ -11,7 +11,7 @@ use crate::error::{RepositoryError, Result};
 use crate::generation::GenerationName;
 use crate::marker::VERSION_WITH_EPOCHS;
 use crate::owner::Owner;
-use crate::repository::{AsyncRepository, IDLE, unless_damaged};
+use crate::repository::{IDLE, Repository, unless_damaged};
 use crate::segment::{self, SegmentName};
 use crate::writer::Writer;
 
@@ -32,7 +32,7 @@ pub enum EarlierEnd {
 
 /// How a target ends.
 pub struct TargetEnd {
-    repository: AsyncRepository,
+    repository: Repository,
     owner: Owner,
     /// For a child: the owner of the whole target.
     first_owner: Option<Owner>,
@@ -57,7 +57,7 @@ pub struct Admission {
     is_past: (bool, bool),
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Reads how the target ends. Without a generation, its archive may continue `origin`. The state
     /// that is compared must be read afterwards, so that it has all that others have added.
     pub fn end(&self, origin: Option<Revision>) -> BoxFuture<'_, Result<TargetEnd>> {
@@ -283,7 +283,7 @@ impl Admission {
             }
             Ok(Writer::new(
                 self.end.repository,
-                Some(self.own),
+                self.own,
                 self.end.segments,
             ))
         })

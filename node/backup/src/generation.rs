@@ -4,14 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::{Buf, BufMut};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{
-    ClusterId, Divergence, GroupId, Lineage, NodeId, Position, Relation, Revision, StateError,
-    StateView,
-};
+use kelp_raft::{ClusterId, GroupId, NodeId, Position, Revision};
 use kelp_storage::{Backup, BackupFile, DatabaseId};
 
-use crate::admission::check_relation;
 use crate::error::{RepositoryError, Result};
 use crate::frame;
 
@@ -38,7 +33,12 @@ impl History {
     }
 
     /// The position of a state of which only the directories are known.
-    fn position(&self, cluster: ClusterId, shard: GroupId, revision: Revision) -> Position {
+    pub(crate) fn position(
+        &self,
+        cluster: ClusterId,
+        shard: GroupId,
+        revision: Revision,
+    ) -> Position {
         let mut position = Position::new(cluster, shard, revision);
         let typed =
             |(node, id): (&u16, &[u8; 16])| (NodeId::new(*node), DatabaseId::from_bytes(*id));
@@ -80,30 +80,14 @@ impl Generation {
         files.map_err(|fault| RepositoryError::Source(format!("the list of tables: {fault}")))
     }
 
-    /// Checks that a state of `cluster` that ends with `revision` may follow this generation, as
-    /// far as its list shows. [`TargetEnd::admit`](crate::TargetEnd::admit) has more evidence.
-    pub fn check_next(
-        &self,
-        cluster: ClusterId,
-        revision: Revision,
-        history: &History,
-    ) -> Result<()> {
-        let own = self.listed_position(FIRST_SHARD);
-        let next = Lineage::from(history.position(cluster, FIRST_SHARD, revision));
-        let is_unknown = self.history.0.is_empty() || history.0.is_empty();
-        match next.relate(&own) {
-            Relation::Other(Divergence::NoEvidence) if is_unknown => Ok(()),
-            relation => check_relation(&own, relation),
-        }
-    }
-
     /// Its position without what only its tables have.
     pub(crate) fn listed_position(&self, shard: GroupId) -> Position {
         let cluster = ClusterId::new(self.backup.owner);
         self.history.position(cluster, shard, self.name().revision)
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    /// The bytes of its object.
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = frame::begin(MAGIC, 1);
         let directories = self.history.0.iter().take(u16::MAX.into());
         out.put_u16_le(u16::try_from(directories.len()).expect("no more were taken"));
@@ -115,7 +99,8 @@ impl Generation {
         frame::finish(out)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> std::result::Result<Self, &'static str> {
+    /// Reads the bytes of its object.
+    pub fn decode(bytes: &[u8]) -> std::result::Result<Self, &'static str> {
         let (_, mut body) = frame::open(bytes, MAGIC, 1)?;
         let (mut history, short) = (History::default(), |_| "it is too short");
         for _ in 0..body.try_get_u16_le().map_err(short)? {

@@ -12,7 +12,7 @@ use crate::error::{RepositoryError, Result};
 use crate::generation::{Generation, GenerationName, table_name};
 use crate::marker::Marker;
 use crate::plan::Point;
-use crate::repository::{AsyncRepository, GENERATIONS, IDLE, MISSING, TABLES, unless_damaged};
+use crate::repository::{GENERATIONS, IDLE, MISSING, Repository, TABLES, unless_damaged};
 use crate::segment::SegmentName;
 
 /// A reading begins again if pruning has removed a generation meanwhile.
@@ -105,7 +105,7 @@ impl From<Damage> for RepositoryError {
     }
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Lists the target, and reads the generations that `scope` needs.
     pub fn inventory(&self, scope: Scope) -> BoxFuture<'_, Result<Inventory>> {
         Box::pin(async move { self.inventory_with(scope, &Faults::new()).await })

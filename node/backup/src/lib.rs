@@ -1,22 +1,20 @@
 //! Keeps generations of backups and an archive of the log, in a directory or in an S3 bucket.
 //!
 //! ```text
-//! AsyncRepository --> TargetEnd --relate--> Admission --claim--> Writer: add, archive, prune
-//!       |         --> Inventory --plan--> RestorePlan --> restore; verify, health, retention
-//!     Store: a directory, S3, or the simulator's
+//! Repository --> TargetEnd --relate--> Admission --claim--> Writer: add, archive, prune
+//!     |      --> Inventory --plan--> RestorePlan --> restore; verify, health, retention
+//!   Store: a directory, S3, or the simulator's
 //! ```
 //!
 //! A generation is the list of tables of one flushed state. Tables are named by their contents, so
 //! generations share them. Segments hold the committed entries between generations. Every object is
 //! written whole or not at all, and a generation after all its tables.
 //!
-//! Only a history that continues the target gets a [`Writer`] (ADR 71). [`Repository`] is the blocking
-//! interface of release 0.3.0, without that check. The crate knows neither nodes nor clients, and needs
-//! no async runtime. The large futures are boxed, so that they are compiled here and not in each caller
-//! (ADR 43). Format: docs/formats/repository.md.
+//! Only a history that continues the target gets a [`Writer`] (ADR 71). The crate knows neither nodes
+//! nor clients, and needs no async runtime. The large futures are boxed, so that they are compiled here
+//! and not in each caller (ADR 43). Format: docs/formats/repository.md.
 
 mod admission;
-mod blocking;
 mod error;
 mod frame;
 mod generation;
@@ -42,12 +40,11 @@ mod writer;
 use idna_adapter as _;
 
 pub use admission::{Admission, EarlierEnd, TargetEnd};
-pub use blocking::{Plan, Repository, Source};
 pub use error::{RepositoryError, time_text};
 pub use generation::{Generation, GenerationName, History};
 pub use inventory::{Inventory, Scope};
 pub use plan::{Coverage, Point, Reach, RestorePlan, Span};
-pub use repository::AsyncRepository;
+pub use repository::Repository;
 pub use restore::{Destination, Outcome, Restored};
 pub use retention::Retention;
 pub use shard::{is_shard_folder, shard_path};

@@ -1,7 +1,7 @@
 //! The object that marks a target as a repository, and keeps older releases from one that they misread.
 
 use crate::error::Result;
-use crate::repository::AsyncRepository;
+use crate::repository::Repository;
 
 pub(crate) const MARKER: &str = "KELP-BACKUPS";
 
@@ -18,7 +18,7 @@ pub(crate) enum Marker {
     Version(u16),
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Whether the target is a repository. The rules of a bucket may have expired its marker.
     pub async fn exists(&self) -> Result<bool> {
         Ok(self.marker().await? != Marker::Absent || !self.generations().await?.is_empty())

@@ -17,7 +17,7 @@ use kelp_seams::mutant;
 use crate::error::{RepositoryError, Result};
 use crate::note::Note;
 use crate::prune::{LEASE, LEASE_WAIT};
-use crate::repository::{AsyncRepository, CLAIMS, OWNER};
+use crate::repository::{CLAIMS, OWNER, Repository};
 use crate::store::{Change, PART_SUFFIX};
 
 /// Longer than the requests of one try, so that two clusters soon get out of step.
@@ -55,7 +55,7 @@ impl Owner {
     }
 }
 
-impl AsyncRepository {
+impl Repository {
     pub(crate) async fn owner(&self) -> Result<Owner> {
         match self.note(OWNER).await {
             Ok(Some(note)) => Ok(Owner::Known(Box::new(note.position))),

@@ -10,7 +10,7 @@ use kelp_storage::{Backup, BackupFolder};
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::{Generation, GenerationName, table_name};
-use crate::repository::{AsyncRepository, GENERATIONS, TABLES, unless_damaged};
+use crate::repository::{GENERATIONS, Repository, TABLES, unless_damaged};
 use fetched_tables::FetchedTables;
 
 /// The least that is fetched from a store. Neighbouring blocks are usually read next.
@@ -19,7 +19,7 @@ const PIECE_BYTES_MIN: usize = 64 << 10;
 /// A few for each table with metadata, and one for each MiB of audit records and epochs.
 const PIECES_MAX: usize = 4_096;
 
-impl AsyncRepository {
+impl Repository {
     /// The lineage of a state that is not in a repository yet. `read` returns bytes of the table with
     /// a 0-based index, from an offset; none only at its end.
     pub async fn lineage_of<F>(

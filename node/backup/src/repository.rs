@@ -51,7 +51,7 @@ pub(crate) const MISSING: &str = "it is missing";
 
 /// The generations and the log archive of one shard. Any number of processes may use it at once.
 #[derive(Clone)]
-pub struct AsyncRepository {
+pub struct Repository {
     /// That of the whole cluster.
     pub(crate) store: Arc<dyn Store>,
     executor: Arc<dyn Executor>,
@@ -66,7 +66,7 @@ pub struct AsyncRepository {
     pub(crate) dropped_leases: DroppedLeases,
 }
 
-impl AsyncRepository {
+impl Repository {
     /// The repository at `target`, which is not touched yet. `environment` has the variables of a bucket.
     /// A thread of the executor waits for each request, and may hang.
     pub fn open(

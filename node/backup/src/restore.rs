@@ -8,7 +8,7 @@ use kelp_storage::{Database, StagedVersion};
 use crate::error::{RepositoryError, Result, time_text};
 use crate::inventory::{Faults, Scope};
 use crate::plan::RestorePlan;
-use crate::repository::AsyncRepository;
+use crate::repository::Repository;
 use crate::until::Goal;
 
 /// Each plan after the first is due to another damaged table, or to pruning.
@@ -51,7 +51,7 @@ pub struct Outcome {
     pub passed_over: Option<RepositoryError>,
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Plans a restore up to `goal`, or of all that the repository has.
     pub async fn plan(&self, goal: Option<&Goal>) -> Result<RestorePlan> {
         let until = goal.map(|goal| goal.of_shard(self.shard())).transpose();

@@ -12,7 +12,7 @@ use kelp_raft::{GroupId, Revision};
 use crate::error::Result;
 use crate::frame;
 use crate::generation::GenerationName;
-use crate::repository::AsyncRepository;
+use crate::repository::Repository;
 
 /// The folder with one object for each shard besides 0, because a store lists no folders.
 pub(crate) const SHARDS: &str = "shards";
@@ -46,7 +46,7 @@ pub(crate) fn shard_folder(shard: GroupId) -> String {
     }
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Shard 0, and the shards that have prepared a repository here, in order.
     pub async fn shards(&self) -> Result<Vec<GroupId>> {
         let listed = self.of_shard(FIRST_SHARD).list(SHARDS, "").await?;

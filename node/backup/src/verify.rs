@@ -7,12 +7,12 @@ use kelp_raft::ClusterId;
 use crate::error::{RepositoryError, Result};
 use crate::generation::table_name;
 use crate::inventory::{Faults, Inventory, Scope};
-use crate::repository::AsyncRepository;
+use crate::repository::Repository;
 
 /// Each round after the first reads only what was added meanwhile.
 const ROUNDS_MAX: usize = 8;
 
-impl AsyncRepository {
+impl Repository {
     /// Checks all tables and segments. The inventory knows the damaged ones, so its plans are those
     /// that a restore would end with. `on_read` gets the size of each piece of a table.
     pub async fn verify(&self, on_read: &dyn Fn(u64)) -> Result<Inventory> {

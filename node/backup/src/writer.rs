@@ -13,7 +13,7 @@ use crate::generation::{Generation, GenerationName, History, table_name};
 use crate::marker::VERSION_WITH_EPOCHS;
 use crate::note::Note;
 use crate::repository::{
-    AsyncRepository, GENERATIONS, IDLE, LOG, PENDING, PIECE_BYTES, POSITIONS, TABLES, TableCheck,
+    GENERATIONS, IDLE, LOG, PENDING, PIECE_BYTES, POSITIONS, Repository, TABLES, TableCheck,
 };
 use crate::segment::{Segment, SegmentName};
 use crate::shard::{self, ORIGIN};
@@ -24,9 +24,9 @@ const PART_COUNT_MAX: u64 = 10_000;
 
 /// The right to change a target. It ends with [`RepositoryError::Changed`].
 pub struct Writer {
-    pub(crate) repository: AsyncRepository,
-    /// The state that was admitted; `None` behind the interface of release 0.3.0.
-    own: Option<Position>,
+    pub(crate) repository: Repository,
+    /// The state that was admitted.
+    own: Position,
     /// The segments that end after `floor`, in order. Any other there is of another writer.
     segments: Vec<SegmentName>,
     floor: Revision,
@@ -52,15 +52,15 @@ pub struct Added {
 
 /// An upload in parts. It is aborted unless it was finished.
 struct Upload<'a> {
-    repository: &'a AsyncRepository,
+    repository: &'a Repository,
     object: &'a str,
     id: Option<String>,
 }
 
 impl Writer {
     pub(crate) fn new(
-        repository: AsyncRepository,
-        own: Option<Position>,
+        repository: Repository,
+        own: Position,
         (floor, segments): (Revision, Vec<SegmentName>),
     ) -> Self {
         Self {
@@ -91,7 +91,42 @@ impl Writer {
             backup: new.backup,
             history,
         };
-        self.add_noted(&generation, Some(note), read, show).await
+        let (repository, name) = (&self.repository, generation.name());
+        let (own, encoded) = (
+            format!("-{:016x}", repository.id),
+            Bytes::from(generation.encode()),
+        );
+        let pending = format!("{PENDING}/{}{own}", name.taken_ms);
+        // Those of earlier tries go first, because the target may be full.
+        for earlier in repository.list(PENDING, "").await? {
+            if earlier.name.ends_with(&own) {
+                repository
+                    .remove(&format!("{PENDING}/{}", earlier.name))
+                    .await?;
+            }
+        }
+        // After a failure it stays, so that the next try finds the tables. It expires by itself.
+        repository.put(&pending, encoded.clone()).await?;
+        let added = self.copy_tables(&generation, read, show).await?;
+        // It is gone if this backup took so long that another one gave up on it.
+        if repository.read(&pending, 0, 1).await?.is_none() {
+            let text = "the backup took too long, and its files may have been removed";
+            return Err(RepositoryError::Refused(text.to_owned()));
+        }
+        self.check_owner().await?;
+        repository
+            .put(
+                &format!("{POSITIONS}/{}", name.of_position()),
+                note.encode(),
+            )
+            .await?;
+        repository
+            .put(&format!("{GENERATIONS}/{name}"), encoded)
+            .await?;
+        if let Err(error) = repository.remove(&pending).await {
+            tracing::warn!(%error, "the marker of a finished backup stays for a day");
+        }
+        Ok(added)
     }
 
     /// Adds entries to the archive. `epoch` is the newest one after the last of them.
@@ -177,67 +212,11 @@ impl Writer {
 
     pub(crate) fn check_owner(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            match &self.own {
-                Some(own)
-                    if !self
-                        .repository
-                        .owner()
-                        .await?
-                        .check(own)
-                        .is_ok_and(|is_own| is_own) =>
-                {
-                    Err(self.changed("has another owner than before, or none"))
-                }
-                _ => Ok(()),
+            match self.repository.owner().await?.check(&self.own) {
+                Ok(true) => Ok(()),
+                _ => Err(self.changed("has another owner than before, or none")),
             }
         })
-    }
-
-    pub(crate) async fn add_noted<F: Future<Output = Result<Bytes>>>(
-        &self,
-        generation: &Generation,
-        note: Option<Note>,
-        read: impl FnMut(usize, u64) -> F,
-        show: impl Fn(u64, u64),
-    ) -> Result<Added> {
-        let (repository, name) = (&self.repository, generation.name());
-        let (own, encoded) = (
-            format!("-{:016x}", repository.id),
-            Bytes::from(generation.encode()),
-        );
-        let pending = format!("{PENDING}/{}{own}", name.taken_ms);
-        // Those of earlier tries go first, because the target may be full.
-        for earlier in repository.list(PENDING, "").await? {
-            if earlier.name.ends_with(&own) {
-                repository
-                    .remove(&format!("{PENDING}/{}", earlier.name))
-                    .await?;
-            }
-        }
-        // After a failure it stays, so that the next try finds the tables. It expires by itself.
-        repository.put(&pending, encoded.clone()).await?;
-        let added = self.copy_tables(generation, read, show).await?;
-        // It is gone if this backup took so long that another one gave up on it.
-        if repository.read(&pending, 0, 1).await?.is_none() {
-            let text = "the backup took too long, and its files may have been removed";
-            return Err(RepositoryError::Refused(text.to_owned()));
-        }
-        self.check_owner().await?;
-        if let Some(note) = note {
-            repository
-                .put(
-                    &format!("{POSITIONS}/{}", name.of_position()),
-                    note.encode(),
-                )
-                .await?;
-        }
-        repository
-            .put(&format!("{GENERATIONS}/{name}"), encoded)
-            .await?;
-        if let Err(error) = repository.remove(&pending).await {
-            tracing::warn!(%error, "the marker of a finished backup stays for a day");
-        }
-        Ok(added)
     }
 
     async fn copy_tables<F: Future<Output = Result<Bytes>>>(

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_backup::{AsyncRepository, Coverage, Destination, Goal, RepositoryError, Restored};
+use kelp_backup::{Coverage, Destination, Goal, Repository, RepositoryError, Restored};
 use kelp_raft::{
     ClusterId, GroupId, Member, NewCluster, NodeId, RestoreAs, StateReader, StateView, Until,
 };
@@ -51,8 +51,8 @@ impl Restore {
         read: impl FnOnce(&StateView) -> T + Send,
     ) -> Result<(Restored, T, MemFs), RepositoryError> {
         outside(self.now, self.node, async |seams: Seams, files: MemFs| {
-            let repository = AsyncRepository::over(Arc::new(store), target(), &seams)
-                .of_shard(self.role.shard());
+            let repository =
+                Repository::over(Arc::new(store), target(), &seams).of_shard(self.role.shard());
             let plan = repository
                 .plan(self.until.map(Goal::Exact).as_ref())
                 .await?;
@@ -91,8 +91,7 @@ pub(in crate::sim) fn verify(store: Frozen, shard: GroupId) -> Result<Verdict, R
         WallMillis::new(0),
         NodeId::new(0),
         async |seams: Seams, _| {
-            let repository =
-                AsyncRepository::over(Arc::new(store), target(), &seams).of_shard(shard);
+            let repository = Repository::over(Arc::new(store), target(), &seams).of_shard(shard);
             let inventory = repository.verify(&|_| {}).await?;
             let obstacle = inventory.plan(None).err().map(|error| error.to_string());
             Ok(Verdict {

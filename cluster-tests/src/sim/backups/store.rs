@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_backup::{AsyncRepository, Change, Object, Pending, RepositoryError, Store, Target};
+use kelp_backup::{Change, Object, Pending, Repository, RepositoryError, Store, Target};
 use kelp_raft::ClusterId;
 use kelp_storage::Seams;
 use tokio::time::sleep;
@@ -82,8 +82,8 @@ impl Bucket {
         Frozen::of(self.contents().objects.clone())
     }
 
-    pub(super) fn repository(&self, cluster: ClusterId, seams: &Seams) -> AsyncRepository {
-        AsyncRepository::over(Arc::new(Connection(self.clone(), cluster)), target(), seams)
+    pub(super) fn repository(&self, cluster: ClusterId, seams: &Seams) -> Repository {
+        Repository::over(Arc::new(Connection(self.clone(), cluster)), target(), seams)
     }
 
     /// Executes the late changes that are due within `tick`.

@@ -1,12 +1,14 @@
 //! A target keeps its history when the cluster loses its disks, or they go back in time.
 
 use std::process::Command;
-use std::sync::Arc;
 
-use kelp_backup::{History, Repository, Source, Target};
-use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, EntryBuilder, Revision, StampMillis};
-use kelp_seams::{SeededRng, SystemClock};
-use kelp_storage::{EntryTerm, LogEntry, LogIndex, RealFs};
+use kelp_backup::{Generation, History, Repository, Target};
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{
+    ArchivedEntries, ClusterId, ENTRY_REVISIONS, EntryBuilder, Position, Relation, Revision,
+    StampMillis,
+};
+use kelp_storage::{EntryTerm, LogEntry, LogIndex, Seams};
 use kelp_test_kit::{Process, output};
 
 use super::*;
@@ -106,24 +108,19 @@ fn objects(kelp: &Kelp) -> Vec<std::path::PathBuf> {
     names.flat_map(|name| files_in(kelp, &name)).collect()
 }
 
-fn open_store(kelp: &Kelp) -> Repository {
-    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SeededRng::new(1)));
-    let target = Target::Directory(kelp.path("store"));
-    Repository::new(target, &|_| None, Arc::new(RealFs), clock, rng).expect("a path")
+/// The file of the newest generation, and its contents.
+fn newest_generation(kelp: &Kelp) -> (std::path::PathBuf, Generation) {
+    let files = files_in(kelp, "store/generations");
+    let path = files.into_iter().max().expect("a backup was taken");
+    let generation = Generation::decode(&fs::read(&path).expect("it was listed"));
+    (path, generation.expect("it is whole"))
 }
 
 /// Makes the newest generation as release 0.3.0 has written it for node ids above 9.
 fn drop_directories(kelp: &Kelp) {
-    struct NoTables;
-    impl Source for NoTables {
-        fn read(&mut self, _: usize, _: u64) -> Result<Bytes, String> {
-            Err("the repository has all tables".to_owned())
-        }
-    }
-    let store = open_store(kelp);
-    let mut newest = store.newest().ok().flatten().expect("a backup was taken");
+    let (path, mut newest) = newest_generation(kelp);
     newest.history = History::default();
-    store.add(&newest, &mut NoTables).expect("it is writable");
+    fs::write(path, newest.encode()).expect("it is writable");
 }
 
 const EMPTY_DISKS: &str = "started again on empty disks";
@@ -229,8 +226,7 @@ async fn a_restore_says_which_changes_no_hash_confirms() {
     node.stop();
 
     // A segment of release 0.3.0, whose leader no longer had the hash of its last entry.
-    let store = open_store(&node.kelp);
-    let backup = store.newest().unwrap().unwrap().backup;
+    let backup = newest_generation(&node.kelp).1.backup;
     let (after, time_ms) = (backup.revision, backup.taken.get());
     let entry = LogEntry {
         index: LogIndex::new(after.div_ceil(ENTRY_REVISIONS)),
@@ -243,9 +239,16 @@ async fn a_restore_says_which_changes_no_hash_confirms() {
         time_ms,
         chain: None,
     };
-    store
-        .archive(ClusterId::new(backup.owner), &segment)
-        .unwrap();
+    let (target, cluster) = (
+        Target::Directory(node.kelp.path("store")),
+        ClusterId::new(backup.owner),
+    );
+    let store = Repository::open(target, &|_| None, &Seams::system().unwrap()).unwrap();
+    let own = Position::new(cluster, FIRST_SHARD, segment.after);
+    let end = store.end(None).await.unwrap();
+    let admission = end.admit(own, false, |_| Ok(Relation::Past)).unwrap();
+    let mut writer = admission.open().await.unwrap();
+    writer.archive(cluster, segment, None).await.unwrap();
     node.kelp.succeeds("certs init --ca-dir other");
     node.kelp
         .succeeds("certs issue --ca-dir other --node 1 --out other1");

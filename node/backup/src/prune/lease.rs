@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use crate::error::{RepositoryError, Result};
-use crate::repository::{AsyncRepository, PRUNING, TABLES};
+use crate::repository::{PRUNING, Repository, TABLES};
 use crate::store::{Change, Pending};
 
 /// Invariant: the marker is not removed while the removal of a table may still happen.
 /// Test: `a_removal_without_an_answer_leaves_the_marker_of_its_pruning`.
 /// Test: `a_dropped_pruning_removes_its_marker_after_the_answer_to_its_last_request`.
 pub(super) struct Lease<'a> {
-    repository: &'a AsyncRepository,
+    repository: &'a Repository,
     state: State,
 }
 
@@ -33,7 +33,7 @@ struct State {
 pub(crate) struct DroppedLeases(Arc<Mutex<Vec<State>>>);
 
 impl<'a> Lease<'a> {
-    pub(super) fn new(repository: &'a AsyncRepository) -> Self {
+    pub(super) fn new(repository: &'a Repository) -> Self {
         let state = State::default();
         Self { repository, state }
     }
@@ -94,7 +94,7 @@ impl DroppedLeases {
     }
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Removes the markers of prunings whose futures were dropped, so that the next backup need not
     /// wait for them. If this future is dropped too, the next call continues.
     pub async fn end_dropped_prunings(&self) {

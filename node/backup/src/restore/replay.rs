@@ -9,19 +9,19 @@ use kelp_storage::LogEntry;
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::plan::{Leg, Point, RestorePlan, obstacle};
-use crate::repository::{AsyncRepository, LOG};
+use crate::repository::{LOG, Repository};
 use crate::segment::{Segment, SegmentName};
 
 /// Reads the segments of one leg in order.
 struct Reader<'a> {
-    repository: AsyncRepository,
+    repository: Repository,
     cluster: ClusterId,
     rest: std::slice::Iter<'a, SegmentName>,
     /// That of a segment for which no other has stood in.
     damage: Option<RepositoryError>,
 }
 
-impl AsyncRepository {
+impl Repository {
     /// Returns the last revision that the generation has, or that was confirmed.
     pub(super) async fn replay(&self, plan: &RestorePlan, replay: &mut Replay) -> Result<Revision> {
         let mut confirmed = replay.revision();

@@ -1,19 +1,18 @@
 //! Which evidence in a target refuses a state.
 
 use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{Divergence, Relation, Revision};
+use kelp_raft::{Divergence, Position, Relation, Revision};
 
-use super::formats::{entries, generation};
-use super::{repository, state};
-use crate::blocking::now;
+use super::formats::entries;
+use super::{CLUSTER, add, now, repository, state, writer};
 
 #[test]
 fn a_note_of_another_history_counts_unless_a_proved_generation_follows_it() {
     let folder = tempfile::tempdir().unwrap();
-    let (_database, generation, mut tables) = state(folder.path(), 10);
-    let store = repository(&format!("{}/target", folder.path().display()), &[]).unwrap();
-    store.prepare().unwrap();
-    store.add(&generation, &mut tables).unwrap();
+    let (_database, generation, tables) = state(folder.path(), 10);
+    let store = repository(&folder.path().join("target"));
+    let writer = writer(&store);
+    add(&writer, &generation, &tables).unwrap();
     let at = |revision| {
         let mut position = generation.listed_position(FIRST_SHARD);
         position.revision = Revision::new(revision);
@@ -24,8 +23,8 @@ fn a_note_of_another_history_counts_unless_a_proved_generation_follows_it() {
         (5, Relation::Likely, false),
         (15, Relation::Past, false),
     ] {
-        now(store.writer().note_idle(at(noted), 0)).unwrap();
-        let end = now(store.inner.end(None)).unwrap();
+        now(writer.note_idle(at(noted), 0)).unwrap();
+        let end = now(store.end(None)).unwrap();
         let admission = end.admit(at(20), false, |position| {
             Ok(match position.revision.get() {
                 5 | 15 => Relation::Other(Divergence::Entries),
@@ -39,27 +38,22 @@ fn a_note_of_another_history_counts_unless_a_proved_generation_follows_it() {
 #[test]
 fn a_proved_segment_outdates_such_a_note_when_the_generation_is_lost() {
     let folder = tempfile::tempdir().unwrap();
-    let store = repository(&folder.path().display().to_string(), &[]).unwrap();
-    store.prepare().unwrap();
-    let mut noted = generation().listed_position(FIRST_SHARD);
-    noted.revision = Revision::new(5);
-    now(store.writer().note_idle(noted.clone(), 0)).unwrap();
+    let store = repository(folder.path());
+    let mut writer = writer(&store);
+    let noted = Position::new(CLUSTER, FIRST_SHARD, Revision::new(5));
+    now(writer.note_idle(noted.clone(), 0)).unwrap();
     let is_admitted = || {
         let mut own = noted.clone();
         own.revision = Revision::new(1 << 40);
-        let admission = now(store.inner.end(None))
-            .unwrap()
-            .admit(own, false, |position| {
-                Ok(match position.revision.get() {
-                    5 => Relation::Other(Divergence::Entries),
-                    _ => Relation::Past,
-                })
-            });
+        let admission = now(store.end(None)).unwrap().admit(own, false, |position| {
+            Ok(match position.revision.get() {
+                5 => Relation::Other(Divergence::Entries),
+                _ => Relation::Past,
+            })
+        });
         admission.is_ok()
     };
     assert!(!is_admitted());
-    store
-        .archive(noted.cluster, &entries(65_535, vec![vec![1]]))
-        .unwrap();
+    now(writer.archive(CLUSTER, entries(65_535, vec![vec![1]]), None)).unwrap();
     assert!(is_admitted());
 }

@@ -1,14 +1,17 @@
 use std::path::Path;
 
+use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{
-    ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Epoch, GroupId, Revision, Until,
+    ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Epoch, GroupId, Lineage, Revision,
+    Until,
 };
 use kelp_storage::{Backup, EntryTerm, LogEntry, LogIndex};
 use proptest::prelude::*;
 
+use crate::admission::check_relation;
 use crate::note::Note;
 use crate::segment::{self, Segment, SegmentName};
-use crate::{Generation, GenerationName, Goal, History, Target, parse_until};
+use crate::{Generation, GenerationName, Goal, History, RepositoryError, Target, parse_until};
 
 /// Returns the stored bytes. `KELP_UPDATE_GOLDEN` first stores `encoded`.
 pub(super) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
@@ -108,6 +111,18 @@ fn a_goal_is_a_revision_a_time_or_a_revision_for_each_shard() {
     );
 }
 
+/// Checks that a state may follow `generation`, as far as the list of that shows.
+fn check_next(
+    generation: &Generation,
+    cluster: ClusterId,
+    revision: Revision,
+    history: &History,
+) -> Result<(), RepositoryError> {
+    let own = generation.listed_position(FIRST_SHARD);
+    let next = history.position(cluster, FIRST_SHARD, revision);
+    check_relation(&own, Lineage::from(next).relate(&own))
+}
+
 #[test]
 fn only_the_same_history_follows_a_generation() {
     let generation = generation();
@@ -117,7 +132,7 @@ fn only_the_same_history_follows_a_generation() {
     );
     let check = |cluster, revision, directory| {
         let history = History([(1, [directory; 16]), (3, [3; 16])].into());
-        let checked = generation.check_next(cluster, Revision::new(revision), &history);
+        let checked = check_next(&generation, cluster, Revision::new(revision), &history);
         checked.err().map_or_default(|error| error.to_string())
     };
     assert_eq!(check(cluster, revision, 1), "");
@@ -220,8 +235,14 @@ fn a_generation_lists_all_nodes_and_others_do_not_continue_it() {
         ClusterId::new(decoded.backup.owner),
         decoded.name().revision,
     );
-    let check =
-        |node, id| decoded.check_next(cluster, revision, &History([(node, [id; 16])].into()));
+    let check = |node, id| {
+        check_next(
+            &decoded,
+            cluster,
+            revision,
+            &History([(node, [id; 16])].into()),
+        )
+    };
     check(30_000, 1).unwrap();
     check(30_000, 2).unwrap_err();
     check(1, 1).unwrap_err();

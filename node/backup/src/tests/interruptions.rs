@@ -8,11 +8,12 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::FutureExt;
 
-use super::{repository, state};
-use crate::blocking::now;
+use super::{add, now, prune, repository, state, writer};
 use crate::error::Result;
 use crate::repository::{GENERATIONS, PENDING, PRUNING, TABLES};
-use crate::{Change, Object, Pending, Repository, RepositoryError, Retention, Store};
+use crate::{
+    Change, Generation, Object, Pending, Repository, RepositoryError, Retention, Store, Writer,
+};
 
 type Hook = Box<dyn Fn(usize) -> Result<()> + Send + Sync>;
 
@@ -26,15 +27,16 @@ struct Hooked {
 }
 
 impl Hooked {
-    fn over(repository: &Repository, hook: Hook) -> (Repository, Arc<Self>) {
-        let mut hooked = repository.clone();
+    /// A writer whose calls after its admission pass the hook.
+    fn over(repository: &Repository, hook: Hook) -> (Writer, Arc<Self>) {
+        let mut hooked = writer(repository);
         let store = Arc::new(Self {
-            store: hooked.inner.store,
+            store: hooked.repository.store,
             hook,
             count: AtomicUsize::new(0),
             unanswered: Arc::new(AtomicUsize::new(usize::MAX)),
         });
-        hooked.inner.store = store.clone();
+        hooked.repository.store = store.clone();
         (hooked, store)
     }
 
@@ -76,26 +78,32 @@ impl Store for Hooked {
     }
 }
 
+/// Reads every object, and returns the newest generation.
+fn verified(store: &Repository) -> Generation {
+    let inventory = now(store.verify(&|_| {})).unwrap();
+    assert!(inventory.listed.iter().all(|own| own.damage.is_none()));
+    inventory.plan(None).unwrap().generation().clone()
+}
+
 #[test]
 fn a_backup_that_dies_at_any_step_leaves_a_whole_generation() {
     let folder = tempfile::tempdir().unwrap();
     let [(_a, old, old_tables), (_b, new, new_tables)] = [1, 2].map(|at| state(folder.path(), at));
     for step in 0.. {
-        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
-        store.prepare().unwrap();
-        store.add(&old, &mut old_tables.clone()).unwrap();
+        let store = repository(&folder.path().join(step.to_string()));
+        add(&writer(&store), &old, &old_tables).unwrap();
         let dead = || RepositoryError::Unavailable("dead".to_owned());
         let die = move |call| (call < step).then_some(()).ok_or_else(dead);
         let (dying, _) = Hooked::over(&store, Box::new(die));
-        let added = dying.add(&new, &mut new_tables.clone());
-        let pruned = added.and_then(|_| dying.prune(NonZeroUsize::MIN));
-        let newest = store.verify(&|_| {}).unwrap();
+        let added = add(&dying, &new, &new_tables);
+        let pruned = added.and_then(|_| prune(&dying, NonZeroUsize::MIN));
+        let newest = verified(&store);
         assert!(
             newest == new || (newest == old && pruned.is_err()),
             "step {step}"
         );
         if pruned.is_ok() {
-            assert_eq!(now(store.inner.list(TABLES, "")).unwrap().len(), 2);
+            assert_eq!(now(store.list(TABLES, "")).unwrap().len(), 2);
             assert!(step > 10);
             return;
         }
@@ -109,19 +117,18 @@ fn pruning_at_any_step_of_a_backup_leaves_the_tables_that_it_reuses() {
     let mut third = first.clone();
     third.backup.revision = 3;
     for step in 0.. {
-        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
-        store.prepare().unwrap();
-        store.add(&first, &mut tables.clone()).unwrap();
-        store.add(&second, &mut others.clone()).unwrap();
-        let rival = store.clone();
-        let prune = move |call| {
-            let outcome = (call == step).then(|| rival.prune(NonZeroUsize::MIN));
+        let store = repository(&folder.path().join(step.to_string()));
+        add(&writer(&store), &first, &tables).unwrap();
+        add(&writer(&store), &second, &others).unwrap();
+        let rival = writer(&store);
+        let hook = move |call| {
+            let outcome = (call == step).then(|| prune(&rival, NonZeroUsize::MIN));
             outcome.transpose().map(drop)
         };
-        let (adding, calls) = Hooked::over(&store, Box::new(prune));
-        adding.add(&third, &mut tables.clone()).unwrap();
-        assert_eq!(store.verify(&|_| {}).unwrap(), third, "step {step}");
-        assert!(now(store.inner.list(PRUNING, "")).unwrap().is_empty());
+        let (adding, calls) = Hooked::over(&store, Box::new(hook));
+        add(&adding, &third, &tables).unwrap();
+        assert_eq!(verified(&store), third, "step {step}");
+        assert!(now(store.list(PRUNING, "")).unwrap().is_empty());
         if calls.count.load(Ordering::Relaxed) <= step {
             return;
         }
@@ -131,41 +138,36 @@ fn pruning_at_any_step_of_a_backup_leaves_the_tables_that_it_reuses() {
 #[test]
 fn a_table_that_the_node_sends_wrongly_is_not_stored() {
     let folder = tempfile::tempdir().unwrap();
-    let [(_a, generation, _), (_b, _, mut others)] = [1, 2].map(|at| state(folder.path(), at));
-    let store = repository(&format!("{}/store", folder.path().display()), &[]).unwrap();
-    let refused = store.add(&generation, &mut others).unwrap_err();
+    let [(_a, generation, _), (_b, _, others)] = [1, 2].map(|at| state(folder.path(), at));
+    let store = repository(&folder.path().join("store"));
+    let refused = add(&writer(&store), &generation, &others).unwrap_err();
     assert!(
         refused.to_string().contains("of the node is damaged"),
         "{refused}"
     );
-    assert!(now(store.inner.list(TABLES, "")).unwrap().is_empty());
-    assert_eq!(store.generations().unwrap(), []);
+    assert!(now(store.list(TABLES, "")).unwrap().is_empty());
+    assert_eq!(now(store.generations()).unwrap(), []);
 }
 
 #[test]
 fn failed_tries_leave_one_marker_and_a_damaged_list_keeps_no_backup_out() {
     let folder = tempfile::tempdir().unwrap();
     let [(_a, mut first, tables), (_b, second, others)] = [1, 2].map(|at| state(folder.path(), at));
-    let store = repository(&format!("{}/store", folder.path().display()), &[]).unwrap();
+    let store = repository(&folder.path().join("store"));
     for time in 1..4 {
         first.backup.taken = kelp_seams::WallMillis::new(time);
-        store.add(&first, &mut others.clone()).unwrap_err();
+        add(&writer(&store), &first, &others).unwrap_err();
     }
-    assert_eq!(now(store.inner.list(PENDING, "")).unwrap().len(), 1);
-    store.add(&first, &mut tables.clone()).unwrap();
-    let copied = [(); 2].map(|()| {
-        store
-            .add(&second, &mut others.clone())
-            .unwrap()
-            .copied_bytes
-    });
-    assert_eq!(copied, [others.0.bytes(), 0], "a table is stored once");
+    assert_eq!(now(store.list(PENDING, "")).unwrap().len(), 1);
+    add(&writer(&store), &first, &tables).unwrap();
+    let copied = [(); 2].map(|()| add(&writer(&store), &second, &others).unwrap().copied_bytes);
+    assert_eq!(copied, [others.bytes(), 0], "a table is stored once");
     let list = format!("{GENERATIONS}/{}", second.name());
-    now(store.inner.put(&list, "damaged")).unwrap();
-    assert_eq!(store.newest().unwrap(), Some(first));
+    now(store.put(&list, "damaged")).unwrap();
+    assert_eq!(now(store.newest()).unwrap(), Some(first));
     // Its tables are not known, so none may go.
-    store.prune(NonZeroUsize::MAX).unwrap_err();
-    assert_eq!(now(store.inner.list(TABLES, "")).unwrap().len(), 4);
+    prune(&writer(&store), NonZeroUsize::MAX).unwrap_err();
+    assert_eq!(now(store.list(TABLES, "")).unwrap().len(), 4);
 }
 
 #[test]
@@ -174,15 +176,14 @@ fn a_removal_without_an_answer_leaves_the_marker_of_its_pruning() {
     let [(_a, old, old_tables), (_b, new, new_tables)] = [1, 2].map(|at| state(folder.path(), at));
     let mut guarded_count = 0;
     for step in 0.. {
-        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
-        store.prepare().unwrap();
-        store.add(&old, &mut old_tables.clone()).unwrap();
-        store.add(&new, &mut new_tables.clone()).unwrap();
+        let store = repository(&folder.path().join(step.to_string()));
+        add(&writer(&store), &old, &old_tables).unwrap();
+        add(&writer(&store), &new, &new_tables).unwrap();
         let late = || RepositoryError::Unavailable("no answer".to_owned());
         let fail = move |call| (call != step).then_some(()).ok_or_else(late);
         let (failing, calls) = Hooked::over(&store, Box::new(fail));
-        drop(failing.prune(NonZeroUsize::MIN));
-        let count = |folder| now(store.inner.list(folder, "")).unwrap().len();
+        drop(prune(&failing, NonZeroUsize::MIN));
+        let count = |folder| now(store.list(folder, "")).unwrap().len();
         guarded_count += usize::from(count(PRUNING) == 1 && count(TABLES) > 2);
         if calls.count.load(Ordering::Relaxed) <= step {
             break;
@@ -198,23 +199,22 @@ fn drop_at_each_step(keep: NonZeroUsize) -> usize {
     let states = [1, 2].map(|at| state(folder.path(), at));
     let mut guarded_count = 0;
     for step in 0.. {
-        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
-        store.prepare().unwrap();
+        let store = repository(&folder.path().join(step.to_string()));
         for (_, generation, tables) in &states {
-            store.add(generation, &mut tables.clone()).unwrap();
+            add(&writer(&store), generation, tables).unwrap();
         }
         let (slow, calls) = Hooked::over(&store, Box::new(|_| Ok(())));
         calls.unanswered.store(step, Ordering::Relaxed);
         let retention = Retention { keep, every: None };
-        if let Some(pruned) = slow.writer().prune(retention).now_or_never() {
+        if let Some(pruned) = slow.prune(retention).now_or_never() {
             pruned.unwrap();
             break;
         }
-        let markers = || now(store.inner.list(PRUNING, "")).unwrap().len();
-        slow.inner.end_dropped_prunings().now_or_never();
+        let markers = || now(store.list(PRUNING, "")).unwrap().len();
+        slow.repository.end_dropped_prunings().now_or_never();
         guarded_count += markers();
         calls.unanswered.store(usize::MAX, Ordering::Relaxed);
-        now(slow.inner.end_dropped_prunings());
+        now(slow.repository.end_dropped_prunings());
         assert_eq!(markers(), 0, "step {step}");
     }
     guarded_count

@@ -6,10 +6,14 @@ mod mock;
 mod proxies;
 mod repetitions;
 
-use super::repository;
-use crate::blocking::now;
+use std::path::Path;
+use std::sync::Arc;
+
+use kelp_seams::SystemClock;
+
+use super::{now, open};
 use crate::error::Result;
-use crate::{AsyncRepository, Change, RepositoryError};
+use crate::{Change, Repository, RepositoryError};
 use mock::Mock;
 
 const SECRETS: [(&str, &str); 3] = [
@@ -22,7 +26,7 @@ const SECRETS: [(&str, &str); 3] = [
 /// body's length of each request.
 fn with_replies<T>(
     replies: &[(u16, String)],
-    work: impl FnOnce(&AsyncRepository) -> Result<T>,
+    work: impl FnOnce(&Repository) -> Result<T>,
 ) -> (Result<T>, Vec<(String, usize)>) {
     let mock = Mock::start();
     let store = mock.open(&SECRETS).unwrap();
@@ -274,7 +278,12 @@ fn nothing_is_asked_for_credentials_that_are_not_configured() {
         &[("AWS_CONTAINER_AUTHORIZATION_TOKEN", "a")],
         &[("AWS_EC2_METADATA_DISABLED", "false")],
     ] {
-        let refused = repository("s3://bucket", variables).err().unwrap();
+        let opened = open(
+            Path::new("s3://bucket"),
+            variables,
+            Arc::new(SystemClock::new()),
+        );
+        let refused = opened.err().unwrap();
         assert!(refused.to_string().contains("needs AWS_ACCESS_KEY_ID and"));
     }
 }

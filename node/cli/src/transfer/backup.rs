@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
-use kelp_backup::AsyncRepository;
+use kelp_backup::Repository;
 use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
@@ -192,7 +192,7 @@ fn replace(
 
 fn add_generation(
     target: &Target,
-    repository: &AsyncRepository,
+    repository: &Repository,
     wanted: Wanted,
     keep: Option<NonZeroUsize>,
 ) -> Result<BackupSummary, Failure> {

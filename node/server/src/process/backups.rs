@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_backup::{AsyncRepository, Target};
+use kelp_backup::{Repository, Target};
 use kelp_command::{Environment, Exit, Failure};
 use kelp_seams::ThreadExecutor;
 use kelp_storage::Seams;
@@ -15,8 +15,8 @@ pub fn repository(
     target: Target,
     environment: Environment<'_>,
     seams: &Seams,
-) -> Result<AsyncRepository, Failure> {
-    let opened = AsyncRepository::open(target, environment, seams);
+) -> Result<Repository, Failure> {
+    let opened = Repository::open(target, environment, seams);
     opened.map_err(|error| Failure::caused(Exit::Usage, &error))
 }
 

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_admin::status_report::ReportedBackups;
-use kelp_backup::AsyncRepository;
+use kelp_backup::Repository;
 use kelp_raft::{ClusterId, NodeId, PeerBus, Revision};
 use kelp_seams::{Executor, Rng, WallMillis};
 use tokio::sync::Notify;
@@ -46,7 +46,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct BackupSchedule {
-    pub repository: AsyncRepository,
+    pub repository: Repository,
     /// That of the repository, whose calls may hang. It needs [`Self::THREAD_COUNT`] threads.
     pub executor: Arc<dyn Executor>,
     pub every: Duration,

@@ -35,7 +35,7 @@ fn path(file: &NamedTempFile) -> &str {
 }
 
 struct Scenario {
-    store: AsyncRepository,
+    store: Repository,
     mock: Mock,
 }
 

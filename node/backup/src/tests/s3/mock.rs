@@ -8,11 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use kelp_seams::{ManualClock, OsRng};
-use kelp_storage::RealFs;
+use kelp_seams::ManualClock;
 
+use crate::Repository;
 use crate::error::Result;
-use crate::{AsyncRepository, Repository, Target};
 
 /// In place of a status: the server closes the connection without a reply.
 pub(super) const BROKEN: u16 = 0;
@@ -84,15 +83,9 @@ impl Mock {
     }
 
     /// The repository `s3://bucket/p` on this server.
-    pub(super) fn open(&self, variables: &[(&str, &str)]) -> Result<AsyncRepository> {
+    pub(super) fn open(&self, variables: &[(&str, &str)]) -> Result<Repository> {
         let variables = [variables, &[("AWS_ENDPOINT_URL", &*self.url)]].concat();
-        let environment = |name: &str| {
-            let found = variables.iter().find(|(own, _)| *own == name);
-            found.map(|(_, value)| (*value).to_owned())
-        };
-        let target = Target::parse(Path::new("s3://bucket/p")).unwrap();
-        let (clock, rng) = (self.clock.clone(), Arc::new(OsRng::open().unwrap()));
-        Ok(Repository::new(target, &environment, Arc::new(RealFs), clock, rng)?.inner)
+        crate::tests::open(Path::new("s3://bucket/p"), &variables, self.clock.clone())
     }
 
     pub(super) fn delay_replies(&self, delay: Duration) {

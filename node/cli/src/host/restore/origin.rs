@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_backup::{AsyncRepository, Destination, Goal, RestorePlan};
+use kelp_backup::{Destination, Goal, Repository, RestorePlan};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, terminal};
 use kelp_raft::{
@@ -23,7 +23,7 @@ use crate::transfer::backup::{backup_failure, generations, with_progress};
 /// What is restored.
 pub(crate) enum Origin {
     Single(BackupFolder, Backup),
-    Generations(Box<(AsyncRepository, RestorePlan)>),
+    Generations(Box<(Repository, RestorePlan)>),
 }
 
 impl Origin {
@@ -123,7 +123,7 @@ pub(crate) fn open(directory: &Path) -> Result<Database, Failure> {
 }
 
 fn replay(
-    repository: &AsyncRepository,
+    repository: &Repository,
     plan: RestorePlan,
     into: Destination<'_>,
 ) -> Result<kelp_backup::Restored, Failure> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use indicatif::HumanBytes;
 use kelp_backup::{
-    AsyncRepository, Point, RepositoryError, Retention, Scope, Span, Target, Writer, time_text,
+    Point, Repository, RepositoryError, Retention, Scope, Span, Target, Writer, time_text,
 };
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
@@ -42,7 +42,7 @@ pub(crate) fn open(
     target: Target,
     is_demanded: bool,
     environment: Environment<'_>,
-) -> Result<Option<AsyncRepository>, Failure> {
+) -> Result<Option<Repository>, Failure> {
     let is_bucket = matches!(target, Target::Bucket { .. });
     let seams = seams(Arc::new(SystemClock::new()))?;
     let repository = backups::repository(target, environment, &seams)?;
@@ -82,7 +82,7 @@ pub(super) fn prune(writer: &Writer, keep: NonZeroUsize) -> Result<(), Failure> 
     Ok(())
 }
 
-pub(super) fn list(repository: &AsyncRepository) -> Result<Vec<Listed>, Failure> {
+pub(super) fn list(repository: &Repository) -> Result<Vec<Listed>, Failure> {
     let inventory = wait(repository.inventory(Scope::All))?;
     inventory
         .coverage()
@@ -104,7 +104,7 @@ pub(super) fn list(repository: &AsyncRepository) -> Result<Vec<Listed>, Failure>
 }
 
 /// Succeeds only if a plain restore would, no object is damaged, and the archive has no gap.
-pub(super) fn verify(repository: &AsyncRepository) -> Result<BackupSummary, Failure> {
+pub(super) fn verify(repository: &Repository) -> Result<BackupSummary, Failure> {
     let progress = Progress::start("verifying", Measure::Bytes(None));
     let inventory = wait(repository.verify(&|bytes| progress.advance(bytes)))?;
     drop(progress);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_backup::{AsyncRepository, Target, is_shard_folder, shard_path};
+use kelp_backup::{Repository, Target, is_shard_folder, shard_path};
 use kelp_command::{Environment, Failure};
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, StateError, StateView};
@@ -14,7 +14,7 @@ use super::{BackupSummary, backup_failure, with_progress};
 
 pub(crate) enum Place {
     Single(PathBuf),
-    Generations(AsyncRepository),
+    Generations(Repository),
 }
 
 /// The single backup in a directory, which may have those of other shards within it.

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kelp_backup::{AsyncRepository, GenerationName};
+use kelp_backup::{GenerationName, Repository};
 use kelp_raft::{Raft, Revision};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
@@ -28,7 +28,7 @@ pub(super) struct Leader<'a> {
     pub(super) task: &'a BackupTask,
     pub(super) schedule: &'a BackupSchedule,
     /// That of this shard.
-    pub(super) repository: AsyncRepository,
+    pub(super) repository: Repository,
     /// A stopping node uses what it has applied, and asks no majority.
     pub(super) is_stopping: bool,
     state: Mutex<State>,

@@ -55,7 +55,7 @@ async fn the_first_generation_has_the_directory_of_a_leader_that_announces_late(
     let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
     let replica = found(&database, &seams).await;
     let target = Target::parse(Path::new("/backups")).unwrap();
-    let repository = AsyncRepository::open(target, &|_| None, &seams).unwrap();
+    let repository = Repository::open(target, &|_| None, &seams).unwrap();
     let backups = Backups::new(Some(BackupSchedule {
         repository: repository.clone(),
         executor: seams.executor,

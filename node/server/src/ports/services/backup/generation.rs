@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use kelp_backup::{AsyncRepository, NewGeneration, RepositoryError, TargetEnd, Writer};
+use kelp_backup::{NewGeneration, Repository, RepositoryError, TargetEnd, Writer};
 use kelp_client::Client;
 use kelp_raft::Position;
 use kelp_storage::Backup;
@@ -32,7 +32,7 @@ pub struct AddedGeneration {
 /// that the target has so far, and those of all tables.
 pub async fn add_generation(
     client: &Client,
-    repository: &AsyncRepository,
+    repository: &Repository,
     wanted: Wanted,
     show: impl Fn(u64, u64),
 ) -> Result<AddedGeneration, TakeError> {
@@ -58,7 +58,7 @@ pub async fn add_generation(
 
 async fn add(
     copy: &RemoteCopy<'_>,
-    repository: &AsyncRepository,
+    repository: &Repository,
     (end, wanted): (TargetEnd, Wanted),
     reminders: &AtomicU32,
     show: impl Fn(u64, u64),
