@@ -10,10 +10,11 @@ use futures_util::future::join_all;
 use kelp_client::{
     Client, ClientError, ConnectionOptions, Operation, RequestOptions, ScanOptions, ScanRange,
 };
+use kelp_redis::Reply;
 use kelp_server::observe::status_report::FullStatus;
 use kelp_server::ports::members::{ChangeRequest, RequestedChange};
 use kelp_wire::NodeId;
-use kelp_workloads::{Addresses, RespValue, Target};
+use kelp_workloads::{Addresses, Target};
 use tokio::time::{Instant, sleep};
 
 use crate::fault::NewShard;
@@ -190,7 +191,7 @@ impl Servers {
             let found = self
                 .ask(address, &["GET", &self.key(PROBE_KEY)], self.timeout)
                 .await?;
-            if found != RespValue::Bulk(self.target.prefix.clone().into()) {
+            if found != Reply::Bulk(self.target.prefix.clone().into()) {
                 return Err(format!("{address} does not have the data of this cluster"));
             }
         }

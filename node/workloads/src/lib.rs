@@ -58,7 +58,7 @@ pub use env::{ClientHost, Env, EnvParts, ReachedNodes, Transports};
 pub use factory::ClientFactory;
 pub use random::Random;
 pub use raw::put_or_get;
-pub use redis::{RedisClient, RedisConnection, RedisError, RespValue};
+pub use redis::{RedisClient, RedisConnection, RedisError};
 pub use redis_port::{JOBS, ListResult, ListStep, all as of_redis_port, large_jobs};
 pub use steady::NAME as STEADY;
 pub use tally::{Counts, Tally};

@@ -3,21 +3,21 @@
 //! Unlike Redis libraries, it reports whether a failed command may have been executed. A partly
 //! sent command was not; otherwise only the node's error decides (docs/redis/clients.md).
 
-mod value;
-
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use kelp_client::{BoxStream, Executed, Transport};
+use kelp_redis::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Target;
 
-pub use value::RespValue;
-
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The deepest nesting of arrays in a reply that the workloads ask for.
+const DEPTH_MAX: u32 = 3;
 
 /// Why a command has no result.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ impl RedisClient {
         &mut self,
         arguments: &[&[u8]],
         deadline: Instant,
-    ) -> Result<RespValue, RedisError> {
+    ) -> Result<Reply, RedisError> {
         let result = self.attempt(arguments, deadline).await;
         if result.is_err() {
             self.place = (self.place + 1) % self.endpoints.len();
@@ -92,7 +92,7 @@ impl RedisClient {
         &mut self,
         arguments: &[&[u8]],
         deadline: Instant,
-    ) -> Result<RespValue, RedisError> {
+    ) -> Result<Reply, RedisError> {
         // An early return drops the connection, so that no later command gets this reply.
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -110,7 +110,8 @@ impl RedisClient {
             Err(_) => return Err(failed("not sent in time", Executed::No)),
         }
         let reply = match timeout_at(deadline, connection.reply()).await {
-            Ok(Ok(RespValue::Error(text))) => {
+            Ok(Ok(Reply::Error(text))) => {
+                let text = String::from_utf8_lossy(&text);
                 return Err(failed(&text, executed_despite(&text, &self.target)));
             }
             Ok(Ok(reply)) => reply,
@@ -182,7 +183,7 @@ impl RedisConnection {
             self.reply().await
         };
         match timeout_at(deadline, exchange).await {
-            Ok(Ok(RespValue::Error(text))) => Err(unreached(endpoint, &text)),
+            Ok(Ok(Reply::Error(text))) => Err(unreached(endpoint, &String::from_utf8_lossy(&text))),
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(unreached(endpoint, &error.to_string())),
             Err(_) => Err(unreached(endpoint, "no answer in time")),
@@ -211,12 +212,12 @@ impl RedisConnection {
         self.stream.shutdown().await
     }
 
-    /// The next reply or message. Cancel-safe.
-    pub async fn reply(&mut self) -> std::io::Result<RespValue> {
+    /// The next reply or message, in RESP2. A null array is [`Reply::Null`] too. Cancel-safe.
+    pub async fn reply(&mut self) -> std::io::Result<Reply> {
         // Buffered bytes count as sent, because they may go out later.
         self.stream.flush().await?;
         loop {
-            if let Some(reply) = RespValue::take(&mut self.incoming)? {
+            if let Some(reply) = take_reply(&mut self.incoming)? {
                 return Ok(reply);
             }
             if self.stream.read_buf(&mut self.incoming).await? == 0 {
@@ -224,6 +225,37 @@ impl RedisConnection {
             }
         }
     }
+}
+
+/// Takes one reply from the front of `input`, if all of it is there.
+fn take_reply(input: &mut BytesMut) -> std::io::Result<Option<Reply>> {
+    // On a copy: the capacity of `input` sets the size of the next read, and so the schedule.
+    let mut rest = input.clone();
+    let mut reply = Reply::take(&mut rest)?;
+    input.advance(input.len() - rest.len());
+    if let Some(reply) = &mut reply {
+        normalize(reply, DEPTH_MAX)?;
+    }
+    Ok(reply)
+}
+
+/// Leaves one kind of null, and refuses the types of RESP3, which no client here asks for.
+fn normalize(reply: &mut Reply, depth: u32) -> std::io::Result<()> {
+    match reply {
+        Reply::Simple(text) | Reply::Error(text) if str::from_utf8(text).is_ok() => {}
+        Reply::Integer(_) | Reply::Bulk(_) | Reply::Null => {}
+        Reply::NullArray => *reply = Reply::Null,
+        Reply::Array(items) if depth > 0 => {
+            for item in items {
+                normalize(item, depth - 1)?;
+            }
+        }
+        _ => {
+            let kind = std::io::ErrorKind::InvalidData;
+            return Err(std::io::Error::new(kind, "this is no reply of Redis"));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{
     CommandRef, Entry, GroupId, InspectedPayload, LogIndex, NodeId, Role, SubBatch, Timing,
 };
-use kelp_workloads::RespValue;
+use kelp_redis::Reply;
 
 use super::board::slot;
 use super::router::Answer;
@@ -218,11 +218,11 @@ fn call(run: &mut Sharded, node: NodeId, line: String) -> Result<Answer, Failure
 
 /// An answer as text. The zeros that fill a large job are given as their number.
 fn shown(answer: &Answer) -> String {
-    fn text(reply: &RespValue) -> String {
+    fn text(reply: &Reply) -> String {
         match reply {
-            RespValue::Simple(text) | RespValue::Error(text) => text.clone(),
-            RespValue::Integer(number) => number.to_string(),
-            RespValue::Bulk(bytes) => {
+            Reply::Simple(text) | Reply::Error(text) => String::from_utf8_lossy(text).into(),
+            Reply::Integer(number) => number.to_string(),
+            Reply::Bulk(bytes) => {
                 let zeros = bytes.iter().take_while(|byte| **byte == b'0').count();
                 let rest = bytes[zeros..].escape_ascii();
                 if zeros == 0 {
@@ -231,8 +231,9 @@ fn shown(answer: &Answer) -> String {
                     format!("{zeros}+{rest}")
                 }
             }
-            RespValue::Null => "null".to_owned(),
-            RespValue::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(" "),
+            Reply::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(" "),
+            Reply::Null => "null".to_owned(),
+            other => format!("{other:?}"),
         }
     }
     answer

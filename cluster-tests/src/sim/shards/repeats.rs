@@ -7,7 +7,7 @@ use kelp_raft::{
     BatchNumber, Boot, Command, CommandIdentity, CommandReply, EntryBuilder, NodeId, Operation,
     ReplyStatus, SessionId, SubBatchBuilder, SubBatchId, SubBatchOutcome,
 };
-use kelp_workloads::RespValue;
+use kelp_redis::Reply;
 
 use super::router::Router;
 use super::scripts::SECOND;
@@ -95,7 +95,7 @@ pub(super) fn check_order(run: &mut Sharded, node: NodeId) -> Result<(), Failure
     let read = run.complete("a read", async move {
         reader.call_from(node, &key, &["GET", &key]).await
     })?;
-    demand(matches!(read, Ok(RespValue::Null)), || {
+    demand(matches!(read, Ok(Reply::Null)), || {
         format!("the write behind one that waits for its slot reads {read:?}")
     })
 }
@@ -134,7 +134,7 @@ pub(super) fn check_broken_relay(
     }
     let value = read(run)?;
     demand(
-        [RespValue::Null, RespValue::Bulk("1".into())].contains(&value),
+        [Reply::Null, Reply::Bulk("1".into())].contains(&value),
         || format!("one relayed increment leaves {value:?}"),
     )
 }

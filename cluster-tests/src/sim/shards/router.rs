@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::NodeId;
-use kelp_workloads::{RedisConnection, RespValue, Target};
+use kelp_redis::Reply;
+use kelp_workloads::{RedisConnection, Target};
 use tokio::time::{Instant, timeout_at};
 
 use super::board::{Board, Observation, slot};
@@ -29,7 +30,7 @@ pub(super) struct Router {
     connections: BTreeMap<SocketAddr, RedisConnection>,
 }
 
-pub(super) type Answer = Result<RespValue, Unserved>;
+pub(super) type Answer = Result<Reply, Unserved>;
 
 /// Why a command has no reply of its own.
 #[derive(Clone, Debug)]
@@ -113,7 +114,7 @@ impl Router {
     pub(super) async fn call_about(&mut self, node: NodeId, key: &str, command: &[&str]) -> Answer {
         let began = self.board.now();
         let reply = self.call_node(node, command).await?;
-        if !matches!(reply, RespValue::Error(_)) {
+        if !matches!(reply, Reply::Error(_)) {
             self.routes.insert(slot(key), node);
             self.board.observe(Observation::Served {
                 node,
@@ -168,11 +169,15 @@ impl Router {
                 break;
             };
             *answer = match reply {
-                RespValue::Error(text) if text.starts_with("INDOUBT ") => {
-                    Err(Unserved::Unknown(text))
+                Reply::Error(text) if text.starts_with(b"INDOUBT ") => {
+                    Err(Unserved::Unknown(String::from_utf8_lossy(&text).into()))
                 }
-                RespValue::Error(text) if REFUSALS.iter().any(|start| text.starts_with(start)) => {
-                    Err(Unserved::Refused(text))
+                Reply::Error(text)
+                    if REFUSALS
+                        .iter()
+                        .any(|start| text.starts_with(start.as_bytes())) =>
+                {
+                    Err(Unserved::Refused(String::from_utf8_lossy(&text).into()))
                 }
                 reply => Ok(reply),
             };

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use kelp_raft::access::AccessTable;
 use kelp_raft::{StateError, StateView};
-use kelp_redis::Settings;
-use kelp_workloads::RespValue;
+use kelp_redis::{Reply, Settings};
 use tokio::time::sleep;
 
 use super::board::Observation;
@@ -103,20 +102,20 @@ async fn load_and_call(router: &mut Router, name: &str) {
     if send(router, &["FUNCTION", "LOAD", "REPLACE", &code])
         .await
         .is_ok()
-        && let Ok(RespValue::Error(text)) = router.call(&tag, &["FCALL", name, "1", &tag]).await
+        && let Ok(Reply::Error(text)) = router.call(&tag, &["FCALL", name, "1", &tag]).await
     {
-        router
-            .board
-            .fail(format!("function {name} was loaded, but for {tag}: {text}"));
+        router.board.fail(format!(
+            "function {name} was loaded, but for {tag}: {text:?}"
+        ));
     }
 }
 
 async fn send(router: &mut Router, command: &[&str]) -> Result<(), Unserved> {
     let node = router.any_node();
     match router.call_node(node, command).await? {
-        RespValue::Error(text) => router
+        Reply::Error(text) => router
             .board
-            .fail(format!("node {node} answers {command:?} with {text}")),
+            .fail(format!("node {node} answers {command:?} with {text:?}")),
         _ => router.board.count("changes of shared tables"),
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_raft::LogRetention;
-use kelp_workloads::RespValue;
+use kelp_redis::Reply;
 use tokio::time::{Instant, sleep};
 
 use super::router::Router;
@@ -82,7 +82,7 @@ async fn write(mut router: Router, key: String) -> u64 {
         .concat();
     while Instant::now() < measured.end {
         match router.call(&key, &["SET", &key, &value]).await {
-            Ok(RespValue::Simple(_)) => count += u64::from(measured.contains(&Instant::now())),
+            Ok(Reply::Simple(_)) => count += u64::from(measured.contains(&Instant::now())),
             _ => sleep(WARM_UP / 10).await,
         }
     }

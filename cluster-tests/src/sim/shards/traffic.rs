@@ -7,14 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_client::{Client, Executed, RequestOptions};
 use kelp_raft::NodeId;
+use kelp_redis::Reply;
 use kelp_seams::Monotonic;
-use kelp_workloads::RespValue;
 use tokio::time::sleep;
 
 use super::board::{Observation, slot};
 use super::listings;
 use super::router::{Router, Unserved};
-use crate::history::{CallId, Operation, ProcessId, Reply, Seen};
+use crate::history::{CallId, Operation, ProcessId, Seen};
 
 /// The starts of the keys that the history has. The tag follows.
 pub(super) const PREFIXES: [&str; 3] = [STRING, LIST, COUNTER];
@@ -152,7 +152,7 @@ impl Traffic {
     }
 
     /// Reads the counter and sets it, which loses an increment unless WATCH sees each change.
-    async fn increment_watched(&mut self, key: &str, delta: i64) -> Result<RespValue, Unserved> {
+    async fn increment_watched(&mut self, key: &str, delta: i64) -> Result<Reply, Unserved> {
         let (node, refused) = (self.router.any_node(), |cause| {
             Unserved::Refused(format!("{cause:?}"))
         });
@@ -174,15 +174,17 @@ impl Traffic {
             )
             .await?
         {
-            RespValue::Null => Err(Unserved::Refused("the key has changed".to_owned())),
-            RespValue::Error(text) if text.starts_with("EXECABORT") => Err(Unserved::Refused(text)),
-            RespValue::Array(_) => Ok(RespValue::Integer(sum)),
+            Reply::Null => Err(Unserved::Refused("the key has changed".to_owned())),
+            Reply::Error(text) if text.starts_with(b"EXECABORT") => {
+                Err(Unserved::Refused(String::from_utf8_lossy(&text).into()))
+            }
+            Reply::Array(_) => Ok(Reply::Integer(sum)),
             other => Ok(other),
         }
     }
 
     /// Uses the client port, whose client sends a write again if its reply is lost.
-    async fn increment_in_session(&mut self, key: &str, delta: i64) -> Result<RespValue, Unserved> {
+    async fn increment_in_session(&mut self, key: &str, delta: i64) -> Result<Reply, Unserved> {
         let (router, node) = (&self.router, self.router.any_node());
         // After a failure it continues its session on the second node, which may be of another shard.
         let client = self.sessions.entry(node).or_insert_with(|| {
@@ -197,7 +199,7 @@ impl Traffic {
         match client.increment_with(key, delta, &options).await {
             Ok(incremented) => {
                 self.router.board.count("writes in sessions");
-                Ok(RespValue::Integer(incremented.value))
+                Ok(Reply::Integer(incremented.value))
             }
             Err(error) if error.executed() == Executed::No => {
                 Err(Unserved::Refused(error.to_string()))
@@ -217,7 +219,7 @@ impl Traffic {
             .call_or_relay(tag, &["EVAL", APPEND_SCRIPT, "1", tag, &other, "crossed;"])
             .await
         {
-            Ok(RespValue::Error(text)) if text.contains("CROSSSLOT") => {}
+            Ok(Reply::Error(text)) if String::from_utf8_lossy(&text).contains("CROSSSLOT") => {}
             Ok(reply) => self
                 .router
                 .board
@@ -230,7 +232,7 @@ impl Traffic {
     async fn use_ttl(&mut self, tag: &str) {
         if let Some((key, sent)) = self.expiring.take() {
             let reply = self.router.call_or_relay(&key, &["GET", &key]).await;
-            if matches!(reply, Ok(RespValue::Null)) && self.router.board.now() < sent + TTL / 2 {
+            if matches!(reply, Ok(Reply::Null)) && self.router.board.now() < sent + TTL / 2 {
                 self.router
                     .board
                     .fail(format!("{key} is gone before its time"));
@@ -261,12 +263,14 @@ impl Traffic {
     fn end(
         &mut self,
         call: CallId,
-        reply: Result<RespValue, Unserved>,
-        parse: impl FnOnce(&RespValue) -> Option<Seen>,
+        reply: Result<Reply, Unserved>,
+        parse: impl FnOnce(&Reply) -> Option<Seen>,
     ) {
         let board = &self.router.board;
         match reply.map(|reply| parse(&reply).ok_or(reply)) {
-            Ok(Ok(seen)) => board.history.ok(call, board.now(), Reply::new(seen)),
+            Ok(Ok(seen)) => board
+                .history
+                .ok(call, board.now(), kelp_history::Reply::new(seen)),
             Ok(Err(reply)) => board.fail(format!("call {call} is answered with {reply:?}")),
             Err(Unserved::Refused(text)) => board.history.fail(call, board.now(), text),
             Err(Unserved::Unknown(text)) => {
@@ -308,11 +312,11 @@ pub(super) async fn list(router: &mut Router, node: NodeId, tag: &str) {
 }
 
 /// The strings of a reply, in order; `None` if it has anything else.
-pub(super) fn strings(reply: &RespValue) -> Option<Vec<String>> {
+pub(super) fn strings(reply: &Reply) -> Option<Vec<String>> {
     match reply {
-        RespValue::Null => Some(Vec::new()),
-        RespValue::Bulk(bytes) => Some(vec![String::from_utf8(bytes.to_vec()).ok()?]),
-        RespValue::Array(items) => Some(
+        Reply::Null => Some(Vec::new()),
+        Reply::Bulk(bytes) => Some(vec![String::from_utf8(bytes.to_vec()).ok()?]),
+        Reply::Array(items) => Some(
             items
                 .iter()
                 .map(strings)
@@ -323,9 +327,9 @@ pub(super) fn strings(reply: &RespValue) -> Option<Vec<String>> {
     }
 }
 
-fn number_times(reply: &RespValue, unit: u8) -> Option<Seen> {
+fn number_times(reply: &Reply, unit: u8) -> Option<Seen> {
     match reply {
-        RespValue::Integer(number) => Some(Seen::Number(number * i64::from(unit))),
+        Reply::Integer(number) => Some(Seen::Number(number * i64::from(unit))),
         _ => None,
     }
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use kelp_client::{CallError, Connection};
 use kelp_raft::NodeId;
+use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 use kelp_server::node::RespOutage;
 use kelp_wire::Status;
-use kelp_workloads::{ClientHost, Env, RedisConnection, RespValue, put_or_get};
+use kelp_workloads::{ClientHost, Env, RedisConnection, put_or_get};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::sim::Host;
@@ -184,7 +185,9 @@ impl Probe {
             connection.reply().await
         };
         match timeout_at(Instant::now() + REDIS_DEADLINE + TRANSIT_MAX, exchanged).await {
-            Ok(Ok(RespValue::Error(text))) => Err(Missed::Refused(text)),
+            Ok(Ok(Reply::Error(text))) => {
+                Err(Missed::Refused(String::from_utf8_lossy(&text).into()))
+            }
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(Missed::Refused(error.to_string())),
             Err(_) => Err(overdue),

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use kelp_redis::Reply;
 use kelp_wire::NodeId;
-use kelp_workloads::{RedisClient, RespValue};
+use kelp_workloads::RedisClient;
 use tokio::time::Instant;
 
 use super::{LOOK_TIME, Node, PROBE_KEY, Servers, Sight, SurveyError, addresses, host_of};
@@ -39,7 +40,7 @@ impl Servers {
 
     pub(super) async fn look_at_redis(&self, id: u16) -> Option<Sight> {
         let address = self.redis_address(id)?;
-        let RespValue::Array(time) = self.ask(&address, &["TIME"], LOOK_TIME).await.ok()? else {
+        let Reply::Array(time) = self.ask(&address, &["TIME"], LOOK_TIME).await.ok()? else {
             return None;
         };
         Some(Sight {
@@ -88,7 +89,7 @@ impl Servers {
         address: &str,
         command: &[&str],
         time: Duration,
-    ) -> Result<RespValue, String> {
+    ) -> Result<Reply, String> {
         call(&mut self.redis_client(address), command, time).await
     }
 
@@ -110,11 +111,7 @@ impl Servers {
     }
 }
 
-async fn call(
-    client: &mut RedisClient,
-    command: &[&str],
-    time: Duration,
-) -> Result<RespValue, String> {
+async fn call(client: &mut RedisClient, command: &[&str], time: Duration) -> Result<Reply, String> {
     let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
     client
         .call(&words, Instant::now() + time)
@@ -123,19 +120,19 @@ async fn call(
 }
 
 /// The next cursor and the keys in a reply to SCAN.
-fn page(reply: &RespValue) -> Option<(&str, Vec<&str>)> {
-    let RespValue::Array(parts) = reply else {
+fn page(reply: &Reply) -> Option<(&str, Vec<&str>)> {
+    let Reply::Array(parts) = reply else {
         return None;
     };
-    let [cursor, RespValue::Array(keys)] = parts.as_slice() else {
+    let [cursor, Reply::Array(keys)] = parts.as_slice() else {
         return None;
     };
     Some((text(cursor)?, keys.iter().map(text).collect::<Option<_>>()?))
 }
 
-fn text(value: &RespValue) -> Option<&str> {
+fn text(value: &Reply) -> Option<&str> {
     match value {
-        RespValue::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
+        Reply::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
         _ => None,
     }
 }

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{InvalidReply, outcome_of_error};
-use crate::redis::{RedisClient, RespValue};
-use kelp_history::{Change, Condition, Operation, Outcome, Reply, Seen};
+use crate::redis::RedisClient;
+use kelp_history::{Change, Condition, Operation, Outcome, Seen};
+use kelp_redis::Reply;
 
 pub(super) async fn ask(
     client: &mut RedisClient,
@@ -30,7 +31,7 @@ pub(super) async fn ask(
             ));
         }
     };
-    let seen = seen(operation, &reply).map(Reply::new);
+    let seen = seen(operation, &reply).map(kelp_history::Reply::new);
     seen.map(Outcome::Ok).ok_or_else(|| {
         let kind = operation.kind();
         InvalidReply(format!("{kind} was answered with {reply:?}"))
@@ -103,33 +104,33 @@ fn deletes(changes: &[Change]) -> Option<Vec<Bytes>> {
 }
 
 /// Converts a reply; `None` if it does not match the operation.
-fn seen(operation: &Operation, reply: &RespValue) -> Option<Seen> {
+fn seen(operation: &Operation, reply: &Reply) -> Option<Seen> {
     let seen = match (operation, reply) {
-        (Operation::CompareAndSwap { .. }, RespValue::Null) => Seen::Applied(false),
+        (Operation::CompareAndSwap { .. }, Reply::Null) => Seen::Applied(false),
         (Operation::CompareAndSwap { .. }, reply) if is_ok(reply) => Seen::Applied(true),
-        (Operation::Increment { .. } | Operation::Append { .. }, RespValue::Integer(number)) => {
+        (Operation::Increment { .. } | Operation::Append { .. }, Reply::Integer(number)) => {
             Seen::Number(*number)
         }
-        (Operation::ReadMany { .. }, RespValue::Array(values)) => {
+        (Operation::ReadMany { .. }, Reply::Array(values)) => {
             let mut found = Vec::new();
             for value in values {
                 found.push(match value {
-                    RespValue::Bulk(value) => Some(value.clone()),
-                    RespValue::Null => None,
+                    Reply::Bulk(value) => Some(value.clone()),
+                    Reply::Null => None,
                     _ => return None,
                 });
             }
             Seen::Values(found)
         }
-        (_, RespValue::Bulk(value)) => Seen::Value(Some(value.clone())),
-        (_, RespValue::Null) => Seen::Value(None),
-        (_, RespValue::Integer(count)) => Seen::Deleted(u64::try_from(*count).ok()?),
+        (_, Reply::Bulk(value)) => Seen::Value(Some(value.clone())),
+        (_, Reply::Null) => Seen::Value(None),
+        (_, Reply::Integer(count)) => Seen::Deleted(u64::try_from(*count).ok()?),
         (_, reply) if is_ok(reply) => Seen::Done,
         _ => return None,
     };
     operation.is_answered_by(&seen).then_some(seen)
 }
 
-fn is_ok(reply: &RespValue) -> bool {
-    matches!(reply, RespValue::Simple(text) if text == "OK")
+fn is_ok(reply: &Reply) -> bool {
+    *reply == Reply::ok()
 }

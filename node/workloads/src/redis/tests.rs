@@ -1,11 +1,12 @@
 use bytes::{Bytes, BytesMut};
 use kelp_client::Executed;
+use kelp_redis::Reply;
 
-use super::{RespValue, executed_despite};
+use super::{executed_despite, take_reply};
 use crate::Target;
 
-fn parse(text: &[u8]) -> Option<RespValue> {
-    RespValue::take(&mut BytesMut::from(text)).unwrap()
+fn parse(text: &[u8]) -> Option<Reply> {
+    take_reply(&mut BytesMut::from(text)).unwrap()
 }
 
 #[test]
@@ -14,19 +15,19 @@ fn replies_are_taken_whole_and_one_by_one() {
         &b"+OK\r\n:-7\r\n$3\r\na\r\n\r\n$-1\r\n*2\r\n$1\r\nb\r\n$-1\r\n-ERR x\r\n$4"[..],
     );
     let mut values = Vec::new();
-    while let Some(value) = RespValue::take(&mut input).unwrap() {
+    while let Some(value) = take_reply(&mut input).unwrap() {
         values.push(value);
     }
-    let bulk = |text: &'static str| RespValue::Bulk(Bytes::from_static(text.as_bytes()));
+    let bulk = |text: &'static str| Reply::Bulk(Bytes::from_static(text.as_bytes()));
     assert_eq!(
         values,
         [
-            RespValue::Simple("OK".to_owned()),
-            RespValue::Integer(-7),
+            Reply::ok(),
+            Reply::Integer(-7),
             bulk("a\r\n"),
-            RespValue::Null,
-            RespValue::Array(vec![bulk("b"), RespValue::Null]),
-            RespValue::Error("ERR x".to_owned()),
+            Reply::Null,
+            Reply::Array(vec![bulk("b"), Reply::Null]),
+            Reply::Error("ERR x".into()),
         ]
     );
     assert_eq!(&input[..], b"$4");
@@ -52,7 +53,7 @@ fn what_is_no_reply_is_refused() {
         "*1\r\n*1\r\n*1\r\n*1\r\n:1\r\n",
     ] {
         let mut input = BytesMut::from(text.as_bytes());
-        assert!(RespValue::take(&mut input).is_err(), "{text:?}");
+        assert!(take_reply(&mut input).is_err(), "{text:?}");
     }
 }
 

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 pub(super) use kelp_history::Call as Recorded;
 use kelp_history::{Anomaly, CallId, Finding, Seen};
+use kelp_redis::Reply;
 use serde::de::DeserializeOwned;
-
-use crate::RespValue;
 
 /// A number that is unique in the run.
 pub(super) type Id = i64;
@@ -144,27 +143,27 @@ pub(super) fn padded(id: Id) -> String {
 }
 
 /// An integer, or a string that holds one.
-pub(super) fn number<T: TryFrom<i64>>(value: &RespValue) -> Option<T> {
+pub(super) fn number<T: TryFrom<i64>>(value: &Reply) -> Option<T> {
     match value {
-        RespValue::Integer(number) => (*number).try_into().ok(),
+        Reply::Integer(number) => (*number).try_into().ok(),
         other => text(other)?.parse::<i64>().ok()?.try_into().ok(),
     }
 }
 
-pub(super) fn numbers(value: &RespValue) -> Option<Vec<i64>> {
+pub(super) fn numbers(value: &Reply) -> Option<Vec<i64>> {
     items(value)?.iter().map(number).collect()
 }
 
-pub(super) fn text(value: &RespValue) -> Option<&str> {
+pub(super) fn text(value: &Reply) -> Option<&str> {
     match value {
-        RespValue::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
+        Reply::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
         _ => None,
     }
 }
 
-pub(super) fn items(value: &RespValue) -> Option<&[RespValue]> {
+pub(super) fn items(value: &Reply) -> Option<&[Reply]> {
     match value {
-        RespValue::Array(items) => Some(items),
+        Reply::Array(items) => Some(items),
         _ => None,
     }
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use kelp_client::{Client, ClientError, Condition, Executed, Expiry, RequestOptions, Swapped};
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Id, Outcome, Recorded, number};
 use super::session::{Command, Session, command};
+use crate::ClientFactory;
 use crate::any_client::request_options;
-use crate::{ClientFactory, RespValue};
 use lifetimes::ACCURACY;
 pub(super) use lifetimes::Evidence;
 
@@ -255,10 +256,10 @@ impl Step {
         client: &Client,
         key: &[u8],
         mut options: RequestOptions,
-    ) -> Result<RespValue, ClientError> {
+    ) -> Result<Reply, ClientError> {
         let Some(id) = self.id() else {
             let record = client.get_with(key, &options).await?;
-            return Ok(record.map_or(RespValue::Null, |record| RespValue::Bulk(record.value)));
+            return Ok(record.map_or(Reply::Null, |record| Reply::Bulk(record.value)));
         };
         options.expiry = self.ttl().map_or(Expiry::Never, Expiry::After);
         let value = id.to_string().into_bytes();
@@ -275,17 +276,17 @@ impl Step {
                 matches!(swapped, Swapped::Done(_))
             }
         };
-        Ok(RespValue::Integer(is_applied.into()))
+        Ok(Reply::Integer(is_applied.into()))
     }
 
     #[expect(clippy::option_option, reason = "a senseless reply, no value, or one")]
-    fn parse(self, reply: &RespValue) -> Option<Option<Id>> {
+    fn parse(self, reply: &Reply) -> Option<Option<Id>> {
         match (self, reply) {
-            (Self::Read | Self::Acquire { .. }, RespValue::Null) => Some(None),
+            (Self::Read | Self::Acquire { .. }, Reply::Null) => Some(None),
             (Self::Read, value) => number(value).map(Some),
-            (_, RespValue::Simple(_) | RespValue::Integer(1)) => Some(self.id()),
+            (_, Reply::Simple(_) | Reply::Integer(1)) => Some(self.id()),
             (Self::Set { .. }, _) => None,
-            (_, other) => (*other == RespValue::Integer(0)).then_some(None),
+            (_, other) => (*other == Reply::Integer(0)).then_some(None),
         }
     }
 }

@@ -5,12 +5,12 @@
 
 use futures_util::future::join_all;
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Recorded, decode, items, number};
 use super::session::{Session, command, multi};
 use super::{Shared, Traffic};
-use crate::RespValue;
 
 /// The bytes of a large value, the milliseconds between two, and how many there are.
 type Ballast = (usize, u64, u64);
@@ -58,7 +58,7 @@ impl Traffic for Fresh {
             let ballast = "x".repeat(if has_ballast { bytes } else { 1 });
             let set = vec!["SET".to_owned(), "@fresh/ballast".to_owned(), ballast];
             let commands = multi([set, command("INCR @fresh/count")]);
-            let count = |reply: &RespValue| number::<u64>(items(reply)?.get(1)?);
+            let count = |reply: &Reply| number::<u64>(items(reply)?.get(1)?);
             if session
                 .call(Request::Increment, &commands, count)
                 .await
@@ -108,8 +108,8 @@ impl Traffic for Fresh {
 }
 
 async fn read(session: &mut Session) -> Option<u64> {
-    let count = |reply: &RespValue| match reply {
-        RespValue::Null => Some(0),
+    let count = |reply: &Reply| match reply {
+        Reply::Null => Some(0),
         reply => number(reply),
     };
     session

@@ -8,13 +8,13 @@
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use tokio::time::{Instant, sleep};
 
 use super::call::{Outcome, Recorded, number};
 use super::fresh::{Fresh, Request};
 use super::session::{Command, HEALED_TIME_MAX, Session, command};
 use super::{Shared, Traffic};
-use crate::RespValue;
 
 const LIMIT: &str = "CONFIG SET maxmemory 2mb maxmemory-policy volatile-lru";
 const VALUE_BYTES: usize = 16_000;
@@ -112,7 +112,7 @@ async fn copy(shared: &Shared<Holds>, session: &mut Session) {
     let call = session.begin(&Request::Read);
     let commands = ["COPY @holds/list @holds/copy REPLACE", "LLEN @holds/copy"].map(command);
     let outcome = match exchange(session, &commands).await.as_deref() {
-        Some([RespValue::Integer(1), RespValue::Integer(count)]) => {
+        Some([Reply::Integer(1), Reply::Integer(count)]) => {
             shared.lock().copy_count += 1;
             Outcome::Done(*count)
         }
@@ -125,8 +125,8 @@ async fn copy(shared: &Shared<Holds>, session: &mut Session) {
 async fn claim(shared: &Shared<Holds>, session: &mut Session) {
     let mut script = command("EVAL 3 @holds/jobs @holds/stream @holds/runs");
     script.insert(1, CLAIM.to_owned());
-    if let Some([RespValue::Array(reply)]) = exchange(session, &[script]).await.as_deref()
-        && let [RespValue::Integer(run), RespValue::Integer(missing)] = reply[..]
+    if let Some([Reply::Array(reply)]) = exchange(session, &[script]).await.as_deref()
+        && let [Reply::Integer(run), Reply::Integer(missing)] = reply[..]
     {
         let last = std::mem::replace(&mut shared.lock().claim_run, run);
         if run <= last || missing != 0 {
@@ -144,7 +144,7 @@ async fn fill_cache(shared: &Shared<Holds>, session: &mut Session) {
         commands.push(command(&format!("SET @holds/{id} {value} EX 9000")));
     }
     commands.push(command("INFO stats"));
-    if let Some([.., RespValue::Bulk(info)]) = exchange(session, &commands).await.as_deref() {
+    if let Some([.., Reply::Bulk(info)]) = exchange(session, &commands).await.as_deref() {
         let info = String::from_utf8_lossy(info);
         let count = info
             .lines()
@@ -155,7 +155,7 @@ async fn fill_cache(shared: &Shared<Holds>, session: &mut Session) {
 }
 
 /// Sends a pipeline to any node.
-async fn exchange(session: &mut Session, commands: &[Command]) -> Option<Vec<RespValue>> {
+async fn exchange(session: &mut Session, commands: &[Command]) -> Option<Vec<Reply>> {
     let mut link = session.connect().await?;
     link.exchange(commands, Instant::now() + HEALED_TIME_MAX)
         .await

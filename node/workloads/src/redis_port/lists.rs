@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
 use super::cycles::{Dependency, Graph, Vertex};
 use super::session::{Session, command, multi};
 use super::{KEYS_PER_LAST_READ, Shared, Traffic};
-use crate::RespValue;
 
 /// Lists at a time. The first has only short elements and stays inline.
 const LISTS: u64 = 3;
@@ -124,7 +124,7 @@ async fn transact(session: &mut Session, steps: &[ListStep]) -> Option<()> {
     } else {
         multi(commands)
     };
-    let parse = |reply: &RespValue| {
+    let parse = |reply: &Reply| {
         let replies = if is_single {
             std::slice::from_ref(reply)
         } else {

@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Id, Recorded, number, numbers, verify_once};
 use super::session::{Command, Session, command};
 use super::{Shared, Traffic};
-use crate::RespValue;
 
 const ACQUIRE: &str = "
 if redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then return redis.call('INCR', KEYS[2]) end
@@ -117,8 +117,8 @@ impl Traffic for Locks {
 
 async fn hold(session: &mut Session) -> Option<bool> {
     let id = session.env.next_delta();
-    let token = |reply: &RespValue| match reply {
-        RespValue::Null => Some(None),
+    let token = |reply: &Reply| match reply {
+        Reply::Null => Some(None),
         reply => number(reply).map(Some),
     };
     let token = session
@@ -130,7 +130,7 @@ async fn hold(session: &mut Session) -> Option<bool> {
     if session.rng().chance(HALT_PERMILLE) {
         tokio::time::sleep(session.rng().duration(TTL / 2, HALT_MAX)).await;
     }
-    let is_accepted = |reply: &RespValue| number(reply).map(|count: u8| count > 0);
+    let is_accepted = |reply: &Reply| number(reply).map(|count: u8| count > 0);
     let request = Request::Write { id, token, length };
     session
         .call(request, &[script(WRITE, id)], is_accepted)

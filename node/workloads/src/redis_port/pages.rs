@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Id, Recorded, items, number, text, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
-use crate::RespValue;
 
 /// All clients change it all the time.
 const HOT: Board = Board {
@@ -144,7 +144,7 @@ async fn read(session: &mut Session, board: Board, is_last: bool) -> Option<()> 
         board: board.name.to_owned(),
         is_last,
     };
-    let parse = |reply: &RespValue| Some(Contents::parse(reply)?.batches(board.batch_members));
+    let parse = |reply: &Reply| Some(Contents::parse(reply)?.batches(board.batch_members));
     session
         .call(request, &board.reads(), parse)
         .await
@@ -205,7 +205,7 @@ fn member(id: Id, index: usize) -> String {
 struct Contents([(Vec<String>, usize); 3]);
 
 impl Contents {
-    fn parse(reply: &RespValue) -> Option<Self> {
+    fn parse(reply: &Reply) -> Option<Self> {
         let part = |at: usize| {
             let (members, count) = (items(reply)?.get(at)?, items(reply)?.get(at + 3)?);
             let members = items(members)?

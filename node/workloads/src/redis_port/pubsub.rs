@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::call::{Call, Id, Outcome, Recorded, items, number, text, verify_once};
 use super::session::{HEALED_TIME_MAX, Link, NoReply, Session, command, multi};
 use super::{Shared, Traffic};
-use crate::RespValue;
 
 /// A subscriber sends PING after this time without a message.
 const IDLE: Duration = Duration::from_millis(500);
@@ -204,7 +204,7 @@ async fn publish_in_log(session: &mut Session) -> Option<Id> {
     } else {
         multi([&format!("PUBLISH @news {id}"), "INCR @pubsub/count"].map(command))
     };
-    let parse = |reply: &RespValue| {
+    let parse = |reply: &Reply| {
         number::<usize>(if is_script {
             reply
         } else {
@@ -247,7 +247,7 @@ async fn subscribe(shared: &Shared<PubSub>, session: &mut Session) -> Option<()>
             .pick::<&str>(&["SUBSCRIBE @news", "PSUBSCRIBE @n*"]),
     );
     let replies = link.exchange(&[start], Instant::now() + IDLE).await?;
-    let is_confirmed = |reply: &RespValue| {
+    let is_confirmed = |reply: &Reply| {
         text(items(reply)?.first()?)?
             .ends_with("subscribe")
             .then_some(())
@@ -307,8 +307,8 @@ impl Subscriber {
         Some(())
     }
 
-    fn add(&mut self, session: &Session, reply: RespValue) {
-        let parse = |reply: &RespValue| match text(items(reply)?.first()?)? {
+    fn add(&mut self, session: &Session, reply: Reply) {
+        let parse = |reply: &Reply| match text(items(reply)?.first()?)? {
             "message" | "pmessage" => number(items(reply)?.last()?).map(Some),
             "pong" => Some(None),
             _ => None,

@@ -13,13 +13,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use kelp_history::{Anomaly, CallId, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::call::{Call, Id, Outcome, Recorded, items, number, numbers, padded, verify_once};
 use super::session::{HEALED_TIME_MAX, Link, NoReply, Session, command, multi};
 use super::{KEYS_PER_LAST_READ, Shared, Traffic};
-use crate::RespValue;
 
 /// New queues are used after this time, so that an unknown outcome explains only a nearby loss.
 const PERIOD_MILLIS: u64 = 3_000;
@@ -155,7 +155,7 @@ async fn read_queues(session: &mut Session, keys: &[String]) -> Option<()> {
             ["", "/moved"].map(|suffix| command(&format!("LRANGE @{key}{suffix} 0 -1")))
         });
         let commands = multi(reads);
-        let parse = |reply: &RespValue| {
+        let parse = |reply: &Reply| {
             let lists = items(reply).filter(|lists| lists.len() == 2 * keys.len())?;
             lists.iter().map(numbers).collect::<Option<Vec<_>>>()
         };
@@ -202,10 +202,10 @@ async fn pop_or_move(session: &mut Session, key: String, moves: bool) {
 }
 
 /// The elements in the reply to a pop or a move.
-fn taken(reply: &RespValue) -> Option<Vec<Id>> {
+fn taken(reply: &Reply) -> Option<Vec<Id>> {
     match reply {
-        RespValue::Null => Some(Vec::new()),
-        RespValue::Array(pair) => Some(vec![number(pair.get(1)?)?]),
+        Reply::Null => Some(Vec::new()),
+        Reply::Array(pair) => Some(vec![number(pair.get(1)?)?]),
         element => Some(vec![number(element)?]),
     }
 }
@@ -271,7 +271,7 @@ async fn finish_late_waits(shared: &Shared<Queues>, session: &mut Session) {
 }
 
 /// Records the reply to a pop without a timeout. Returns whether it has an element.
-fn end_wait(session: &Session, call: CallId, reply: RespValue) -> bool {
+fn end_wait(session: &Session, call: CallId, reply: Reply) -> bool {
     let outcome = session.outcome(&[reply], |reply| taken(reply).filter(|all| !all.is_empty()));
     session.end(call, &outcome);
     outcome.done().is_some()

@@ -6,17 +6,18 @@
 
 use std::time::Duration;
 
-use kelp_history::{Anomaly, CallId, Operation, ProcessId, Reply, Seen};
+use kelp_history::{Anomaly, CallId, Operation, ProcessId, Seen};
+use kelp_redis::Reply;
 use kelp_wire::NodeId;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use super::call::{Outcome, items};
+use crate::Env;
 use crate::pace::Pace;
 use crate::process::TIMEOUT;
 use crate::redis::RedisConnection;
 use crate::{ClientHost, Random};
-use crate::{Env, RespValue};
 
 /// How long a healed cluster may take to answer: several times the deadline of a write.
 pub(super) const HEALED_TIME_MAX: Duration = Duration::from_secs(20);
@@ -136,7 +137,7 @@ impl Session {
         &mut self,
         request: impl Serialize,
         commands: &[Command],
-        parse: impl FnOnce(&RespValue) -> Option<T>,
+        parse: impl FnOnce(&Reply) -> Option<T>,
     ) -> Outcome<T> {
         let outcome = self.call_uncounted(request, commands, parse).await;
         let mut counts = self.env.tally().lock();
@@ -155,7 +156,7 @@ impl Session {
         &mut self,
         request: impl Serialize,
         commands: &[Command],
-        parse: impl FnOnce(&RespValue) -> Option<T>,
+        parse: impl FnOnce(&Reply) -> Option<T>,
     ) -> Outcome<T> {
         let call = self.invoke(self.process, &request);
         let deadline = Instant::now() + self.time_limit;
@@ -204,7 +205,11 @@ impl Session {
     pub(super) fn end<T: Serialize>(&self, call: CallId, outcome: &Outcome<T>) {
         let (history, now) = (self.env.history(), self.env.now());
         match outcome {
-            Outcome::Done(reply) => history.ok(call, now, Reply::new(Seen::Redis(json(reply)))),
+            Outcome::Done(reply) => history.ok(
+                call,
+                now,
+                kelp_history::Reply::new(Seen::Redis(json(reply))),
+            ),
             Outcome::Refused(reason) => history.fail(call, now, reason),
             Outcome::Unknown(reason) => history.info(call, now, reason),
         }
@@ -243,8 +248,8 @@ impl Session {
     /// The outcome of a pipeline with these replies.
     pub(super) fn outcome<T>(
         &self,
-        replies: &[RespValue],
-        parse: impl FnOnce(&RespValue) -> Option<T>,
+        replies: &[Reply],
+        parse: impl FnOnce(&Reply) -> Option<T>,
     ) -> Outcome<T> {
         let unexpected = |anomaly, reason: String| {
             self.env.report(anomaly, reason.clone());
@@ -288,9 +293,9 @@ impl Session {
     }
 }
 
-fn error(reply: &RespValue) -> Option<&str> {
+fn error(reply: &Reply) -> Option<&str> {
     match reply {
-        RespValue::Error(text) => Some(text),
+        Reply::Error(text) => str::from_utf8(text).ok(),
         _ => None,
     }
 }
@@ -320,7 +325,7 @@ impl Link {
     }
 
     /// The next reply or message. A timeout loses nothing.
-    pub(super) async fn receive(&mut self, deadline: Instant) -> Result<RespValue, NoReply> {
+    pub(super) async fn receive(&mut self, deadline: Instant) -> Result<Reply, NoReply> {
         let reply = timeout_at(deadline, self.connection.reply()).await;
         reply
             .map_err(|_| NoReply::Timeout)?
@@ -341,7 +346,7 @@ impl Link {
         &mut self,
         commands: &[Command],
         deadline: Instant,
-    ) -> Option<Vec<RespValue>> {
+    ) -> Option<Vec<Reply>> {
         self.send(commands, deadline).await?;
         let mut replies = Vec::new();
         for _ in commands {

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Finding};
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
-use crate::{RespValue, WatchLoss};
+use crate::WatchLoss;
 
 /// A string, a hash that is not inline, and a list.
 const KEYS: usize = 3;
@@ -146,11 +147,11 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
         write(session, key, id)
     };
     let commands = multi([change, command(&format!("RPUSH @watch/journal {id}"))]);
-    let parse = |reply: &RespValue| match reply {
-        RespValue::Null if watch.is_none() => None,
+    let parse = |reply: &Reply| match reply {
+        Reply::Null if watch.is_none() => None,
         // A fault can begin while EXEC is in flight.
-        RespValue::Null if began_in_fault || env.may_lose_watches() => Some(ExecReply::NullInFault),
-        RespValue::Null => Some(match env.watch_loss(host, started) {
+        Reply::Null if began_in_fault || env.may_lose_watches() => Some(ExecReply::NullInFault),
+        Reply::Null => Some(match env.watch_loss(host, started) {
             Some(cause) => ExecReply::NullAfter {
                 cause,
                 client: host.0,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kelp_client::{Client, ClientError, Consistency, Expiry, RequestOptions, ScanOptions};
 use kelp_history::CallId;
+use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -11,7 +12,7 @@ use super::super::call::{Outcome, items, number};
 use super::super::expiring::{Caller, Port};
 use super::super::session::{Command, Link, command, multi};
 use super::{Request, Sighting, WITNESS_MILLIS};
-use crate::{RespValue, Target};
+use crate::Target;
 
 /// Long enough that a stale read seldom needs a round.
 const STALE_AGE: Duration = Duration::from_secs(10);
@@ -67,10 +68,10 @@ impl Lookup {
     }
 
     /// Whether the last reply to its commands shows the key.
-    fn finds(self, reply: &RespValue) -> Option<bool> {
+    fn finds(self, reply: &Reply) -> Option<bool> {
         Some(match self {
-            Self::Get | Self::Stale | Self::Script => *reply != RespValue::Null,
-            Self::Transaction => *items(reply)?.first()? != RespValue::Null,
+            Self::Get | Self::Stale | Self::Script => *reply != Reply::Null,
+            Self::Transaction => *items(reply)?.first()? != Reply::Null,
             Self::Exists => number::<u64>(reply)? > 0,
             Self::Keys => !items(reply)?.is_empty(),
             Self::Scan | Self::Range => !items(items(reply)?.last()?)?.is_empty(),
@@ -129,7 +130,7 @@ impl<'a> Prober<'a> {
         let Some((client, options)) = self.caller.client_of(request.port) else {
             let ask = [command(&format!("PTTL @{witness}"))];
             let commands = [&ask, &lookup.commands(&request.key)[..], &ask].concat();
-            let sighting = |replies: &[RespValue]| {
+            let sighting = |replies: &[Reply]| {
                 let [before, .., found, after] = replies else {
                     return None;
                 };
@@ -159,7 +160,7 @@ impl<'a> Prober<'a> {
         &mut self,
         request: &Request,
         commands: &[Command],
-        parse: impl FnOnce(&[RespValue]) -> Option<T>,
+        parse: impl FnOnce(&[Reply]) -> Option<T>,
     ) -> Option<T> {
         let session = &mut *self.caller.session;
         let mut link = match self.link.take() {
