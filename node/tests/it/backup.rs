@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_client::{ClientError, Expiry};
-use kelp_node::backup::take;
+use kelp_node::backup::{TakeOptions, take};
 use kelp_raft::RestoreError;
 use kelp_storage::BackupError;
 
@@ -17,7 +17,9 @@ async fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Re
     let folder = cluster.backup_folder();
     let (one, other) = (cluster.client(0), cluster.client(1));
     one.put("first", "1").await?;
-    take(&other, &folder).await.expect("it is taken");
+    take(&other, &folder, TakeOptions::default(), |_, _| {})
+        .await
+        .expect("it is taken");
     for number in 0..100 {
         let key = format!("key{number:03}");
         one.put(key, number.to_string()).await?;
@@ -26,7 +28,9 @@ async fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Re
     one.expire("first", Expiry::After(hour)).await?;
     let last = one.put("last", "2").await?.revision;
     // Through another node than the writes, at once.
-    let taken = take(&other, &folder).await.expect("it is taken again");
+    let taken = take(&other, &folder, TakeOptions::default(), |_, _| {})
+        .await
+        .expect("it is taken again");
     assert!(taken.copied_bytes > 0);
     assert!(taken.backup.revision >= last.get());
     one.put("later", "3").await?;
@@ -66,7 +70,9 @@ async fn a_damaged_backup_is_not_restored() {
     let folder = cluster.backup_folder();
     let client = cluster.client(0);
     client.put("key", "value").await.expect("executed");
-    let taken = take(&client, &folder).await.expect("it is taken");
+    let taken = take(&client, &folder, TakeOptions::default(), |_, _| {})
+        .await
+        .expect("it is taken");
     let files = taken.backup.files().expect("it is valid");
     let file = cluster.backup_path().join(&files[0].name);
     crate::cluster::flip_bit(&file);

@@ -29,7 +29,7 @@ pub use catalog::{Selection, select, workload_names};
 pub use elle::export;
 pub use fault::{Action, FaultKind, Nemesis, NewShard};
 pub use report::report;
-pub use run::{Plan, run, run_with};
+pub use run::{Plan, run};
 pub use servers::{Node, Servers, SurveyError};
 pub use stress::{Sequence, Stress};
 pub use verdict::{Conclusion, Verdict};

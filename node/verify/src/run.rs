@@ -65,19 +65,9 @@ pub struct Plan {
 /// Runs the plan and returns its history. `say` gets a line about each fault. Once `interrupted` is
 /// true, it undoes the current fault and ends.
 ///
-/// The clients are tasks of the current runtime.
+/// The clients are tasks of the current runtime. With `stress`, the plan must have one shard and no
+/// other clients.
 pub async fn run(
-    plan: &Plan,
-    servers: &Servers,
-    nemesis: &mut dyn Nemesis,
-    interrupted: watch::Receiver<bool>,
-    say: &mut dyn FnMut(&str),
-) -> History {
-    run_with(plan, None, servers, nemesis, interrupted, say).await
-}
-
-/// Like [`run`]. With `stress`, the plan must have one shard and no other clients.
-pub async fn run_with(
     plan: &Plan,
     stress: Option<Stress>,
     servers: &Servers,

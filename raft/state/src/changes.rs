@@ -70,15 +70,6 @@ impl Watched {
     }
 }
 
-/// The changes after a revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changed {
-    /// The changes in order; a revision is never split.
-    pub changes: Vec<Change>,
-    /// The result is complete up to this revision.
-    pub through: Revision,
-}
-
 /// Some of the requested changes are no longer kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("changes are kept from revision {kept_from} on")]
@@ -131,6 +122,7 @@ impl Changes {
 
     /// Returns about `bytes_max` bytes of changes to the watched keys with revisions above `after`,
     /// but at least one complete revision if there is one. A value over [`VALUE_BYTES_MAX`] is `None`.
+    /// The changes are complete up to the returned revision.
     ///
     /// # Errors
     /// Some of the changes are no longer kept.
@@ -139,26 +131,11 @@ impl Changes {
         watched: &Watched,
         after: Revision,
         bytes_max: usize,
-    ) -> Result<Changed, Trimmed> {
-        let (changes, through) = self.read_typed(watched, after, bytes_max)?;
-        let changes = changes.into_iter().map(|(change, _)| change).collect();
-        Ok(Changed { changes, through })
-    }
-
-    /// Like [`Changes::read`], with the types. The changes are complete up to the revision.
-    ///
-    /// # Errors
-    /// Some of the changes are no longer kept.
-    pub fn read_typed(
-        &self,
-        watched: &Watched,
-        after: Revision,
-        bytes_max: usize,
     ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
         self.read_for(watched, after, bytes_max, false)
     }
 
-    /// Like [`Changes::read_typed`], with the values over [`VALUE_BYTES_MAX`].
+    /// Like [`Changes::read`], with the values over [`VALUE_BYTES_MAX`].
     ///
     /// # Errors
     /// Some of the changes are no longer kept.

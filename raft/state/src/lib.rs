@@ -36,7 +36,7 @@ pub mod testing;
 pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use changes::in_segments::WholeChanges;
-pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Waiter, Watched};
+pub use changes::{Change, Changes, Trimmed, TypedChange, Waiter, Watched};
 #[doc(hidden)]
 pub use counts::{
     AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, KeySize,

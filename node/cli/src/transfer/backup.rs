@@ -15,9 +15,7 @@ use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_raft::ClusterId;
 use kelp_server::config::settings::parse_backup_keep;
-use kelp_server::ports::backup::{
-    self, Received, StaleStep, TakeError, TakeOptions, Wanted, take_with,
-};
+use kelp_server::ports::backup::{self, StaleStep, TakeError, TakeOptions, Wanted};
 use kelp_storage::{Backup, BackupError, BackupFolder};
 use serde::Serialize;
 
@@ -176,10 +174,10 @@ fn replace(
     let folder = place::folder(directory);
     let take = async |client: &Client, progress: Progress| {
         let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
-        take_with(client, &folder, options, show).await
+        backup::take(client, &folder, options, show).await
     };
-    let Received { taken, repaired } = block_on(take_from_any(target, take))?;
-    for name in repaired {
+    let taken = block_on(take_from_any(target, take))?;
+    for name in &taken.repaired {
         terminal::message(format!(
             "{name} of the earlier backup was damaged or missing, and was copied again"
         ));

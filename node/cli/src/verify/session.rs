@@ -282,7 +282,7 @@ impl Session<'_> {
             self.signals.interruption().await
         };
         tokio::select! {
-            history = kelp_verify::run_with(plan, stress, servers, nemesis, interrupted, &mut say) => Ok(history),
+            history = kelp_verify::run(plan, stress, servers, nemesis, interrupted, &mut say) => Ok(history),
             failure = signalled => Err(failure),
         }
     }

@@ -1,6 +1,7 @@
 //! Users and revocations after a restore and after the loss of a majority.
 
 use kelp_node::administration::{CertsInfo, CertsRequest};
+use kelp_node::backup::{TakeOptions, take};
 
 use super::*;
 use crate::cluster::{ClusterOptions, eventually_async};
@@ -23,7 +24,9 @@ pub(super) async fn restore(
         client.put(key, value.clone()).await.unwrap();
     }
     let folder = cluster.backup_folder();
-    kelp_node::backup::take(&client, &folder).await.unwrap();
+    take(&client, &folder, TakeOptions::default(), |_, _| {})
+        .await
+        .unwrap();
     cluster.replace_by(&folder).unwrap();
     change(&mut cluster.options);
     cluster.start_node(0);

@@ -1,5 +1,7 @@
 //! The subscribers that PUBLISH counts in a script, while clients and nodes come and go.
 
+use kelp_node::backup::{TakeOptions, take};
+
 use super::*;
 
 const PUBLISH: &str = "EVAL return(redis.call('publish','news','m')) 0";
@@ -47,7 +49,13 @@ fn a_restored_cluster_has_no_subscribers() {
     let folder = cluster.backup_folder();
     let subscriber = subscriber(&cluster, 0);
     cluster.wire(0).until(PUBLISH, ":1");
-    block_on(kelp_node::backup::take(&cluster.client(0), &folder)).expect("it is taken");
+    block_on(take(
+        &cluster.client(0),
+        &folder,
+        TakeOptions::default(),
+        |_, _| {},
+    ))
+    .expect("it is taken");
     drop(subscriber);
     cluster.replace_by(&folder).expect("it is restored");
     cluster.start_node(0);

@@ -23,7 +23,7 @@ pub struct WholeChanges {
 }
 
 impl Changes {
-    /// Like [`Changes::read_typed`], with the values of strings in segments up to `value_bytes_max`.
+    /// Like [`Changes::read`], with the values of strings in segments up to `value_bytes_max`.
     ///
     /// `view` must be opened just before: of a key that is edited often, only the newest change that
     /// it has is complete.

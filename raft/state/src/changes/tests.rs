@@ -41,9 +41,9 @@ fn read(
     bytes_max: usize,
 ) -> Result<(Vec<u64>, u64), u64> {
     let news = changes.read(watched, Revision::new(after), bytes_max);
-    let news = news.map_err(|trimmed| trimmed.kept_from.get())?;
-    let revisions = news.changes.iter().map(|change| change.revision.get());
-    Ok((revisions.collect(), news.through.get()))
+    let (news, through) = news.map_err(|trimmed| trimmed.kept_from.get())?;
+    let revisions = news.iter().map(|(change, _)| change.revision.get());
+    Ok((revisions.collect(), through.get()))
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn large_revisions_push_out_only_their_own_values() {
         )
     };
     let (long, start) = (VALUE_BYTES_MAX + 1, Revision::new(0));
-    let usual = |key| lengths(changes.read_typed(&prefix(key), start, usize::MAX));
+    let usual = |key| lengths(changes.read(&prefix(key), start, usize::MAX));
     let large = |key| lengths(changes.read_with_large(&prefix(key), start, usize::MAX));
     push(
         &changes,

@@ -126,7 +126,7 @@ impl ChangeReader<'_> {
         if self.takes_large {
             changes.read_with_large(self.watched, self.after, bytes_max)
         } else {
-            changes.read_typed(self.watched, self.after, bytes_max)
+            changes.read(self.watched, self.after, bytes_max)
         }
     }
 

@@ -44,9 +44,7 @@ pub(crate) use export::{check_step, withheld};
 pub use generation::{AddedGeneration, add_generation};
 #[doc(hidden)]
 pub use remote::{RemoteCopy, RemoteExport};
-#[doc(hidden)]
-pub use take::{Received, TakeOptions, take_with};
-pub use take::{TakeError, Taken, take};
+pub use take::{TakeError, TakeOptions, Taken, take};
 
 /// The public path of this module, which the log filters of operators name.
 const LOG_TARGET: &str = "kelp_server::ports::backup";

@@ -261,7 +261,7 @@ fn a_watcher_must_scan_again_after_a_revision_with_more_bytes_than_are_kept() {
     let script = "eval \"for i = 1, 11 do redis.call('setrange', i, 4000000, 'x') end\" 0";
     let changes = changes_of(&mut replica, 1 << 20, &[redis(script)]);
     let (after, bytes_max) = (Revision::ABSENT, VALUE_BYTES_MAX);
-    let (found, _) = changes.read_typed(&ALL_KEYS, after, 1).unwrap();
+    let (found, _) = changes.read(&ALL_KEYS, after, 1).unwrap();
     assert!(found.len() == 11 && found.iter().all(|(change, _)| change.value.is_none()));
     let kept_from = found[0].0.revision;
     let result = changes.read_whole(replica.view(), &ALL_KEYS, after, 1, bytes_max);

@@ -16,6 +16,8 @@ pub struct Taken {
     pub bytes: u64,
     /// Bytes copied; the rest was already present.
     pub copied_bytes: u64,
+    /// The files of the earlier backup that were damaged or missing, and were copied again.
+    pub repaired: Vec<String>,
 }
 
 /// A backup failed. The previous backup, if any, is intact.
@@ -48,32 +50,20 @@ pub struct TakeOptions {
     pub replaces: bool,
 }
 
-/// A finished backup.
-pub struct Received {
-    pub taken: Taken,
-    /// The files of the earlier backup that were damaged or missing, and were copied again.
-    pub repaired: Vec<String>,
-}
-
 /// Copies the data of the single node of `client` into `folder`, skipping intact files.
 ///
 /// The backup has every write that was acknowledged before this was called. It replaces an earlier
 /// one only if that is of the same cluster and history, and the cluster has not lost all its keys.
+/// `show` gets the bytes that are in the folder, and those of the whole backup.
 ///
 /// # Errors
 /// See [`TakeError`].
-pub async fn take(client: &Client, folder: &BackupFolder) -> Result<Taken, TakeError> {
-    let received = take_with(client, folder, TakeOptions::default(), |_, _| {}).await?;
-    Ok(received.taken)
-}
-
-/// Like [`take`], and reports the bytes that are in the folder and those of the whole backup.
-pub async fn take_with(
+pub async fn take(
     client: &Client,
     folder: &BackupFolder,
     options: TakeOptions,
     show: impl Fn(u64, u64),
-) -> Result<Received, TakeError> {
+) -> Result<Taken, TakeError> {
     let _lock = folder.prepare()?;
     let earlier = match folder.read() {
         _ if options.replaces => None,
@@ -96,7 +86,7 @@ async fn receive(
     folder: &BackupFolder,
     earlier: Option<&Backup>,
     show: impl Fn(u64, u64),
-) -> Result<Received, TakeError> {
+) -> Result<Taken, TakeError> {
     let backup = copy.backup.clone();
     let files = backup.files().map_err(TakeError::NotUnderstood)?;
     let mut expected = Vec::new();
@@ -128,13 +118,13 @@ async fn receive(
         return Err(TakeError::EarlierKept(objection));
     }
     folder.seal(&backup)?;
-    let taken = Taken {
+    Ok(Taken {
         backup,
         files: files.len(),
         bytes,
         copied_bytes,
-    };
-    Ok(Received { taken, repaired })
+        repaired,
+    })
 }
 
 async fn receive_file(
