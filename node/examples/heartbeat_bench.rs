@@ -10,8 +10,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_node::benching::BenchSecret;
-use kelp_node::observe::RequestMetrics;
+use kelp_server::benching::BenchSecret;
+use kelp_server::observe::RequestMetrics;
 use kelp_wire::{
     ClusterId, DATAGRAM_HEADER_BYTES, Datagram, DatagramHeader, DatagramOpcode, FrameLimits,
     HEADER_BYTES, Heartbeat, HeartbeatEcho, HeartbeatRole, HeartbeatStamp, NodeId, Opcode, Request,

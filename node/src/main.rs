@@ -11,5 +11,5 @@ static ALLOCATOR: Releasing<Mimalloc> = Releasing(Mimalloc);
 
 fn main() -> ExitCode {
     kelp_command::system::prepare_process();
-    kelp_node::cli::main()
+    kelp_cli::main()
 }

@@ -28,25 +28,13 @@ mod transfer;
 mod verify;
 
 use access::{audit, auth, login, user};
-use base::Context;
-pub use base::{ClientArgs, OutputFormat};
+use base::{ClientArgs, Context};
 use cluster::{doctor, leader, member, shard, slowlog, status, top, upgrade, usage};
 use dashes::ParseError;
 use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, kube, rebuild, recover, restore, start};
 use kelp_command::{Environment, Exit, Failure, terminal};
-pub use transfer::record;
 use transfer::{backup, export, import, undo};
-
-/// A development cluster and a node, as their commands run them.
-pub mod process {
-    pub use kelp_command::ProcessIdentity;
-
-    pub use crate::dev::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
-    pub use crate::dev::control::{Action, request};
-    pub use crate::dev::growth::add_node;
-    pub use crate::host::start::run_node as run_start;
-}
 
 /// Kelp: a replicated, ordered key-value store in one binary.
 ///

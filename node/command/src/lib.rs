@@ -2,7 +2,6 @@
 //!
 //! The server, import and export and the command line all end with a [`Failure`] and write to the
 //! same terminal. This crate is below them, so that they need not depend on each other for that.
-//! Only what `kelp_node` re-exports is a stable API.
 
 pub mod failure;
 #[doc(hidden)]

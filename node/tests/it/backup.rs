@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kelp_client::{ClientError, Expiry};
-use kelp_node::backup::{TakeOptions, take};
 use kelp_raft::RestoreError;
+use kelp_server::backup::{TakeOptions, take};
 use kelp_storage::BackupError;
 
 use crate::cluster::TestCluster;

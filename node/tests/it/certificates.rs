@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::{Tls, TokioTransport, Transport as _};
-use kelp_node::certs::{Authority, Bundle, NodeRequest, describe};
-use kelp_node::features::KNOWN_FEATURES;
-use kelp_node::tls::{CertificateFiles, TlsMaterial};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, ManualClock, SystemClock, WallMillis};
+use kelp_server::certs::{Authority, Bundle, NodeRequest, describe};
+use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::tls::{CertificateFiles, TlsMaterial};
 use kelp_test_kit::{Kelp, Metrics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;

@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::{Client, ClientError, Login, RequestOptions, Status, Tls};
-use kelp_node::certs::{Authority, Bundle, NodeRequest, node_name};
-use kelp_node::features::KNOWN_FEATURES;
-use kelp_node::node::{NodeAddresses, NodeOptions, StartError, resident_memory};
-use kelp_node::status_report::StatusReport;
-use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_raft::{ClusterId, Member, NodeId, RestoreError};
 use kelp_seams::{OsRng, SystemClock};
+use kelp_server::certs::{Authority, Bundle, NodeRequest, node_name};
+use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::node::{NodeAddresses, NodeOptions, StartError, resident_memory};
+use kelp_server::status_report::StatusReport;
+use kelp_server::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_storage::{BackupFolder, OpenError, RealFs};
 use kelp_test_kit::Kelp;
 use tempfile::TempDir;

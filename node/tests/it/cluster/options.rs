@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_node::node::{NodeLimits, TelemetryMode, database_options};
 use kelp_raft::SNAPSHOT_BYTES_PER_SECOND;
+use kelp_server::node::{NodeLimits, TelemetryMode, database_options};
 use kelp_storage::DatabaseOptions;
 
 /// Per-test overrides.
@@ -34,7 +34,7 @@ pub(crate) struct ClusterOptions {
     pub(crate) cluster_port_count: u16,
     /// The nodes up to this id have a port for Redis Sentinel clients.
     pub(crate) sentinel_port_count: u16,
-    pub(crate) resp_outage: kelp_node::node::RespOutage,
+    pub(crate) resp_outage: kelp_server::node::RespOutage,
     /// Overrides the feature versions that the nodes support.
     pub(crate) features: Option<kelp_raft::KnownFeatures>,
     /// A snapshot is sent so slowly that its receiver never catches up.

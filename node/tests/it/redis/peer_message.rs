@@ -1,8 +1,8 @@
 //! The bodies of the Redis peer message, whole and damaged.
 
 use bytes::Bytes;
-use kelp_node::fuzzing::redis_message;
 use kelp_redis::Reply;
+use kelp_server::fuzzing::redis_message;
 
 /// One request of each operation.
 const GOLDEN: [&[u8]; 4] = [

@@ -5,8 +5,8 @@
 mod relay;
 
 use kelp_client::Status;
-use kelp_node::node::RespOutage;
 use kelp_raft::{KnownFeatures, SLOT_RULE_FEATURES};
+use kelp_server::node::RespOutage;
 use kelp_server::ports::administration::{AccessRequest, SplitRequest};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use kelp_node::node::RespOutage::Errors;
+use kelp_server::node::RespOutage::Errors;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;

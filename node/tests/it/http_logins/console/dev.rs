@@ -1,6 +1,6 @@
 //! The console of a real `kelp dev`, with its nodes as child processes.
 
-use kelp_node::process::ProcessIdentity;
+use kelp_command::ProcessIdentity;
 use kelp_test_kit::{DevCluster, Kelp, Signal};
 
 use super::keys::steady;
