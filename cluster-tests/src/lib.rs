@@ -1,7 +1,7 @@
 //! Test harnesses and checkers for real and simulated clusters.
 //!
-//! [`sim`] runs complete nodes in one process with a seed and a virtual clock. [`history`] records
-//! and checks client histories. [`DevCluster`] starts `kelp dev` and kills and restarts its nodes.
+//! [`sim`] runs complete nodes in one process with a seed and a virtual clock. [`alerts`] injects
+//! the faults that need real processes.
 
 #![expect(
     clippy::disallowed_methods,
@@ -11,6 +11,3 @@
 pub mod alerts;
 pub mod sim;
 mod system;
-
-pub use kelp_history as history;
-pub use kelp_test_kit::{DevCluster, kelp_program};

@@ -31,10 +31,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use kelp_seams::{Clock, Executor, JobHandle};
-use kelp_state::internal::collection_prefix_bytes;
 use kelp_state::{
     ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateCounts,
-    StateError,
+    StateError, collection_prefix_bytes,
 };
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};

@@ -15,8 +15,6 @@ use crate::rpc::message::{
     RaftKind, ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
 };
 
-pub use kelp_state::internal::state_records;
-
 /// Decodes a request between nodes, envelope and body.
 pub fn peer_request(bytes: &Bytes) {
     let Ok(request) = PeerRequest::decode(bytes.clone()) else {

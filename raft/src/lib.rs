@@ -2,7 +2,7 @@
 //!
 //! A [`Raft`] is this node's replica of one group. Entries are submitted with [`Raft::propose`],
 //! ordered by openraft, stored in the storage engine's log, and applied to the `state` keyspace by
-//! a dedicated job. Readers get a [`ReadPoint`], wait until it is applied and read a [`StateView`];
+//! a dedicated job. Readers get a [`ReadPoint`], wait until it is applied and read a [`StateView`](kelp_state::StateView);
 //! reads never go through the log.
 //!
 //! ```text
@@ -66,37 +66,6 @@ pub use base::task::copy_step;
 #[doc(hidden)]
 pub use base::ticks::Ticks;
 pub use base::timing::Timing;
-pub use kelp_state::{
-    ACCESS_FEATURES, AppendError, AppliedEntry, AppliedRecord, AppliedSubBatch, ApplyError, Batch,
-    BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX,
-    CachedRecord, ChainHash, ChainRecord, Change, Changes, ClusterId, Command, CommandHead,
-    CommandIdentity, CommandOpcode, CommandRef, CommandReply, Commands, Condition, ConditionRef,
-    DatabaseId, Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX,
-    Entry, EntryApplier, EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId,
-    HELD_BYTES_FEATURES, HashPass, HashRange, KEY_BYTES_MAX, KnownFeatures, Limits, LogIndex,
-    MachineClock, Member, MembershipRecord, MetaKey, NodeId, NodeProgress, Operation,
-    OperationError, OperationRef, PAGES_FEATURES, Page, PageLimits, ParseClusterIdError,
-    REDIS_FEATURES, RELEASE_0_3_FEATURES, Record, RedisView, ReplicatedTime, ReplyStatus, Revision,
-    SWEEP_KEYS_MAX, Scan, ScanRange, ScanStep, ScanSteps, SessionId, SessionRecord, StampMillis,
-    StateError, StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId,
-    SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
-    TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, WholeChanges,
-    access, decode_replies, deferred_from, encode_replies, indexed_head_bytes, is_digest,
-    reference, sstable_format,
-};
-#[doc(hidden)]
-pub use kelp_state::{
-    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, Sizes,
-    StateCounts, UsageDeadlines, UsageScope, shard,
-};
-pub use kelp_state::{
-    CLOCK_FEATURES, COSTS_FEATURES, Divergence, EPOCH_FEATURES, EXACT_FEATURES, Epoch, Lineage,
-    MIGRATION_FEATURES, PARTS_FEATURES, Position, RAISED_BASE_MAX, RELAY_FEATURES, Relation,
-};
-pub use kelp_state::{
-    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
-    SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
-};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
 use kelp_seams::{Clock as _, ManualClock, OsRng, SystemClock, WallMillis};
-use kelp_server::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
+use kelp_state::{ClusterId, NodeId};
 use kelp_test_kit::{Metrics, Signal, poll};
 
 use super::{DAY, REACTION_TIME_MAX, Recording};

@@ -6,10 +6,10 @@ use std::process::{Child, Command, ExitCode};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Parser;
+use kelp_test_kit::kelp_program;
 use serde_json::json;
 
 use super::CAUSES;
-use crate::kelp_program;
 use crate::sim::alerts::{SEED, Sampled, causes};
 
 /// Injects the fault of each alert and records the metrics.

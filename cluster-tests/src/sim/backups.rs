@@ -21,8 +21,9 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, LogRetention, NodeId, SHARD_FEATURES, Timing};
+use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{BackupSchedule, EntryLimits};
+use kelp_state::{ClusterId, NodeId, SHARD_FEATURES};
 use kelp_storage::Seams;
 
 use super::plan::Plan;

@@ -9,11 +9,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_admin::certs::{Bundle, BundleKind};
 use kelp_client::Tls;
-use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::Clock;
-use kelp_server::certs::{Bundle, BundleKind};
-use kelp_server::tls::{ClientAuth, PortTls, TlsMaterial};
+use kelp_server::security::tls::{ClientAuth, PortTls, TlsMaterial};
+use kelp_state::{ClusterId, NodeId};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use kelp_raft::{MemberChange, NodeId, RaftStatus, Role};
+use kelp_raft::{MemberChange, RaftStatus, Role};
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 
 use tracing::Level;
 

@@ -27,8 +27,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 use kelp_storage::MemFs;
 
 pub use self::budget::{DamageBudget, DamageMode};

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
-
-use crate::history::Refused;
+use kelp_history::Refused;
+use kelp_state::NodeId;
 
 use super::invariants::InvariantViolation;
 use super::workload::{Unanswered, Violation};

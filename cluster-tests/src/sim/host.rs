@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 /// A machine: one that runs a node, or one that runs clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

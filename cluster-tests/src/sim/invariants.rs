@@ -41,8 +41,9 @@ mod watched;
 
 use std::collections::BTreeMap;
 
-use kelp_raft::{EntrySource, Inspection, NodeId, Role};
+use kelp_raft::{EntrySource, Inspection, Role};
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use kelp_storage::EntryTerm;
 
 use super::Trace;

@@ -6,8 +6,8 @@
 use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_raft::NodeId;
 use kelp_seams::Clock;
+use kelp_state::NodeId;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};

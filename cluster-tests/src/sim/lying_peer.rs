@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Buf, Bytes};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
-use kelp_raft::{HandleError, NodeId, PeerBus, PeerClass, PeerHandler, PeerReply, PeerRequest};
+use kelp_raft::{HandleError, PeerBus, PeerClass, PeerHandler, PeerReply, PeerRequest};
 use kelp_seams::{Clock, mutant};
 use kelp_server::peer::PeerMesh;
+use kelp_state::NodeId;
 
 /// The faulty node: a voter in every cluster that has peers.
 const LIAR: NodeId = NodeId::new(2);

@@ -14,8 +14,8 @@ mod trigger;
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 
 use super::cluster::Cluster;
 use super::net::{Death, NetProfile};

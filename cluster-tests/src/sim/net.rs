@@ -29,9 +29,9 @@ mod tests;
 use std::sync::{Arc, Mutex};
 
 use kelp_client::Transport;
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
 use kelp_server::peer::PeerMesh;
+use kelp_state::NodeId;
 
 use super::{Host, SimRng, Trace, lock};
 use mesh::NodeMesh;

@@ -4,13 +4,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Chain;
-use kelp_raft::{KnownFeatures, NodeId, Raft};
+use kelp_admin::status_report::ReportedBackups;
+use kelp_raft::Raft;
 use kelp_seams::Clock;
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
 };
-use kelp_server::status_report::ReportedBackups;
-use kelp_server::tls::PortTls;
+use kelp_server::security::tls::PortTls;
+use kelp_state::{KnownFeatures, NodeId};
 use kelp_storage::{Database, OpenError, Seams};
 use tokio::sync::{oneshot, watch};
 

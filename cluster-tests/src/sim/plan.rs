@@ -5,8 +5,8 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
-use kelp_server::features::KNOWN_FEATURES;
 use kelp_server::node::{EntryLimits, RespOrder, RespOutage};
+use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;

@@ -29,8 +29,9 @@ pub(super) use differences::write_unlogged;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{Inspection, LogIndex, NodeId, Role};
+use kelp_raft::{Inspection, Role};
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::Seams;
 
 use super::plan::{Phases, Plan};

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, KnownFeatures, LogRetention, Member, NodeId, Timing};
+use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{
     EntryLimits, NodeAddresses, NodeOptions, RespOrder, RespOutage, TelemetryMode,
 };
-use kelp_server::tls::PortTls;
+use kelp_server::security::tls::PortTls;
+use kelp_state::{ClusterId, KnownFeatures, Member, NodeId};
 use kelp_storage::DatabaseOptions;
 
 use super::backups::Schedule;

@@ -4,9 +4,9 @@
 //! too early, show only in the stored records.
 
 use bytes::Bytes;
-use kelp_raft::{NodeId, Record, ScanRange, StateError, StateView};
 use kelp_redis::layout::ELEMENT;
 use kelp_redis::{Direction, Row};
+use kelp_state::{NodeId, Record, ScanRange, StateError, StateView};
 
 use super::cluster::Cluster;
 

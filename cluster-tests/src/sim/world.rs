@@ -18,12 +18,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, NodeId};
+use kelp_history::{History, KeysReport};
 use kelp_seams::Clock;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId};
 use tokio::sync::watch;
-
-use crate::history::{History, KeysReport};
 
 use super::cluster::Cluster;
 use super::facts::{Fact, Finder, Sample};

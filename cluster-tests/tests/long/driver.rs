@@ -4,8 +4,8 @@ use std::panic::Location;
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
+use kelp_admin::status_report::StatusReport;
 use kelp_client::Client;
-use kelp_server::status_report::StatusReport;
 use kelp_test_kit::{Kelp, PROGRAM_VARIABLE, eventually_within, kelp_program};
 
 /// Tests that run at once, whatever the number of test threads. Unoptimised nodes are bound by the

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
-use kelp_server::status_report::StatusReport;
+use kelp_admin::status_report::StatusReport;
 use kelp_test_kit::{ClusterNode, Kelp, Process, Run, eventually, own_host, wait_until};
 use tokio::time::Instant;
 

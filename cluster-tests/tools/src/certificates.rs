@@ -10,10 +10,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kelp_admin::certs::{AUTHORITY_LIFETIME, Authority, NodeRequest};
 use kelp_cluster_tests::sim::certificates::{CLIENT, CLUSTER, NODE_COUNT};
-use kelp_raft::NodeId;
 use kelp_seams::{ManualClock, OsRng, WallMillis};
-use kelp_server::certs::{AUTHORITY_LIFETIME, Authority, NodeRequest};
+use kelp_state::NodeId;
 
 /// 2025-01-01: two years before simulated clocks start, so that it is in the past for all of them.
 const VALID_FROM: WallMillis = WallMillis::new(1_735_689_600_000);

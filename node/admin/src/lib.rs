@@ -1,8 +1,6 @@
 //! What an operator gives a node and reads from it: options, certificates, logs and status.
 //!
 //! No read or write passes through this crate, so a release build does not optimise it (ADR 43).
-//! `kelp-server` re-exports it. The stable API is what `kelp_node` re-exports from there; items that
-//! are hidden from these docs are public only for the other crates of Kelp.
 
 pub mod certs;
 #[doc(hidden)]

@@ -4,8 +4,9 @@
 //! [`Writer`] is made only from an [`Admission`], and that only from the answers of `relate`.
 
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::{FIRST_SHARD, Origin};
-use kelp_raft::{ArchivedEntries, Divergence, Position, Relation, Revision};
+use kelp_raft::ArchivedEntries;
+use kelp_state::shard::{FIRST_SHARD, Origin};
+use kelp_state::{Divergence, Position, Relation, Revision};
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::GenerationName;

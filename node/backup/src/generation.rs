@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::{Buf, BufMut};
-use kelp_raft::{ClusterId, GroupId, NodeId, Position, Revision};
+use kelp_state::{ClusterId, GroupId, NodeId, Position, Revision};
 use kelp_storage::{Backup, BackupFile, DatabaseId};
 
 use crate::error::{RepositoryError, Result};

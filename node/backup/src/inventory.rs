@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::Origin;
-use kelp_raft::{GroupId, Until};
+use kelp_raft::Until;
+use kelp_state::GroupId;
+use kelp_state::shard::Origin;
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::{Generation, GenerationName, table_name};

@@ -55,7 +55,7 @@ impl Repository {
     pub(crate) async fn mark(&self, version: u16) -> Result<()> {
         match self.marker().await? {
             Marker::Version(found) if found >= version => return Ok(()),
-            Marker::Absent if self.shard() == kelp_raft::shard::FIRST_SHARD => {
+            Marker::Absent if self.shard() == kelp_state::shard::FIRST_SHARD => {
                 self.check_usable().await?;
             }
             _ => {}

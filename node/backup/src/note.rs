@@ -1,7 +1,7 @@
 //! A position and a time: the contents of `OWNER`, `IDLE` and the position of a generation.
 
 use bytes::{Buf, BufMut};
-use kelp_raft::Position;
+use kelp_state::Position;
 
 use crate::frame;
 

@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::{Divergence, Lineage, Position, Relation, Revision};
 use kelp_seams::mutant;
+use kelp_state::{Divergence, Lineage, Position, Relation, Revision};
 
 use crate::error::{RepositoryError, Result};
 use crate::note::Note;

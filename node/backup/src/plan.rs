@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kelp_raft::{GroupId, Revision, Until};
+use kelp_raft::Until;
+use kelp_state::{GroupId, Revision};
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::generation::{Generation, GenerationName};

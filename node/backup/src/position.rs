@@ -5,7 +5,7 @@ mod fetched_tables;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{ClusterId, Lineage, Position, StateError, StateView};
+use kelp_state::{ClusterId, Lineage, Position, StateError, StateView};
 use kelp_storage::{Backup, BackupFolder};
 
 use crate::error::{RepositoryError, Result};

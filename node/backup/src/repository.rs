@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, Revision};
 use kelp_seams::{Clock, ColdSort, Executor, Rng};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, Revision};
 use kelp_storage::{BackupFile, Seams};
 use xxhash_rust::xxh3::Xxh3;
 

@@ -2,7 +2,8 @@
 
 mod replay;
 
-use kelp_raft::{KnownFeatures, NewCluster, Restoration, RestoreAs, Revision, Until};
+use kelp_raft::{NewCluster, Restoration, RestoreAs, Until};
+use kelp_state::{KnownFeatures, Revision};
 use kelp_storage::{Database, StagedVersion};
 
 use crate::error::{RepositoryError, Result, time_text};

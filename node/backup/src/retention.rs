@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use kelp_raft::Revision;
 use kelp_seams::mutant;
+use kelp_state::Revision;
 use kelp_storage::BackupFile;
 
 use crate::error::Result;

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
-use kelp_raft::{ArchivedEntries, ChainHash, ClusterId, Epoch, GroupId, Position, Revision};
+use kelp_raft::ArchivedEntries;
+use kelp_state::{ChainHash, ClusterId, Epoch, GroupId, Position, Revision};
 use kelp_storage::{EntryTerm, LogEntry, LogIndex, LogPosition};
 
 use crate::frame;

@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf, BufMut};
-use kelp_raft::shard::{FIRST_SHARD, Origin};
-use kelp_raft::{GroupId, Revision};
+use kelp_state::shard::{FIRST_SHARD, Origin};
+use kelp_state::{GroupId, Revision};
 
 use crate::error::Result;
 use crate::frame;

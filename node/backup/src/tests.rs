@@ -15,10 +15,10 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt as _;
-use kelp_raft::{ClusterId, Position, Relation, Revision};
 use kelp_seams::{
     BlockingWork, Clock, Executor, Job, JobHandle, OsRng, SystemClock, ThreadExecutor, WallMillis,
 };
+use kelp_state::{ClusterId, Position, Relation, Revision};
 use kelp_storage::{Backup, Database, DatabaseOptions, PinnedVersion, RealFs, Seams, WriteBatch};
 
 use crate::error::Result;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use jiff::Timestamp;
-use kelp_raft::{GroupId, Revision, Until};
+use kelp_raft::Until;
+use kelp_state::{GroupId, Revision};
 
 /// The value of `--until`.
 #[derive(Clone, Debug, PartialEq, Eq)]

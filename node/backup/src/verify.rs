@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kelp_raft::ClusterId;
+use kelp_state::ClusterId;
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::table_name;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::Origin;
-use kelp_raft::{ArchivedEntries, ClusterId, Epoch, Position, Revision};
+use kelp_raft::ArchivedEntries;
+use kelp_state::shard::Origin;
+use kelp_state::{ClusterId, Epoch, Position, Revision};
 use kelp_storage::{Backup, BackupFile};
 
 use crate::error::{RepositoryError, Result};

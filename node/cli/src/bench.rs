@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use futures_util::FutureExt as _;
+use kelp_admin::config::quantity::{parse_bytes, parse_duration};
 use kelp_command::{Exit, Failure};
-use kelp_server::config::quantity::{parse_bytes, parse_duration};
 use kelp_transfer::bench::{self, Load, Setup, Span};
 use kelp_wire::LARGE_VALUE_BYTES_MAX;
 

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand, value_parser};
+use kelp_admin::config::quantity::parse_duration;
 use kelp_client::Consistency;
 use kelp_command::{Exit, Failure};
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
-use kelp_server::config::quantity::parse_duration;
 use kelp_verify::{FaultKind, Sequence, workload_names};
 use kelp_workloads::Target;
 

@@ -33,8 +33,6 @@ pub use failure::{Exit, Failure};
 pub use identity::ProcessIdentity;
 #[doc(hidden)]
 pub use runtime::block_on;
-#[doc(hidden)]
-pub use system::proc;
 
 /// Looks up an environment variable.
 #[doc(hidden)]

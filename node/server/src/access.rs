@@ -33,10 +33,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::access::{AccessTable, Credential, User, UserId};
-use kelp_raft::{ClusterId, ReadError};
+use kelp_raft::ReadError;
 use kelp_redis::acl::{MissingRight, with_advice};
 use kelp_seams::{Clock, Executor, Rng};
+use kelp_state::ClusterId;
+use kelp_state::access::{AccessTable, Credential, User, UserId};
 use tokio::sync::watch;
 
 use crate::observe::AccessMetrics;

@@ -10,5 +10,3 @@ pub(crate) mod small_map;
 pub(crate) mod source;
 pub(crate) mod task;
 pub(crate) mod wrong_port;
-
-pub use kelp_admin::lock;

@@ -1,8 +1,8 @@
 //! Node configuration: option names, sources and validation.
 //!
-//! One table ([`OPTIONS`]) names every option once; the flags of `kelp start`, the `KELP_*`
+//! One table (`OPTIONS` of `kelp-admin`) names every option once; the flags of `kelp start`, the `KELP_*`
 //! environment and the keys of the TOML file are derived from it, so that the three never drift
-//! apart. [`layers`] merges flags over environment over file over defaults and remembers where each
+//! apart. Its `layers` merges flags over environment over file over defaults and remembers where each
 //! value came from; [`settings`] turns the merged text into typed, checked values and lists *all*
 //! problems at once. Nothing here opens a socket or a data directory.
 
@@ -10,11 +10,4 @@
 pub mod memory;
 pub mod settings;
 
-#[doc(hidden)]
-pub use kelp_admin::config::variables;
-#[doc(inline)]
-pub use kelp_admin::config::{layers, members, options, quantity};
-pub use layers::{Layers, Merged, Origin, Value};
-pub use members::MemberSettings;
-pub use options::{OPTIONS, OptionSpec};
 pub use settings::{BackupSettings, NodeSettings, Problem, Problems, RedisSettings, StartSettings};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{Boot, NodeId};
 use kelp_seams::ManualClock;
+use kelp_state::{Boot, NodeId};
 
 use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::redis_port::{Preamble, Registry};

@@ -1,8 +1,6 @@
 //! The server of Kelp: one node, with its peers, ports and metrics, and the process that runs it.
 //!
-//! ARCHITECTURE.md lists the folders in the order in which they may import each other. The stable
-//! API is what `kelp_node` re-exports. Items that are hidden from these docs are public only for the
-//! console and the command line.
+//! ARCHITECTURE.md lists the folders in the order in which they may import each other.
 
 #[doc(hidden)]
 pub mod access;
@@ -30,13 +28,3 @@ pub mod security;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
-
-pub use observe::{reports, status_report};
-#[doc(inline)]
-pub use ports::http;
-#[doc(inline)]
-pub use ports::services::{administration, backup, members};
-#[doc(inline)]
-pub use replica::features;
-#[doc(inline)]
-pub use security::{certs, tls};

@@ -32,17 +32,17 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use kelp_admin::status_report::ReportedBackups;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, ClusterId, GroupId, KnownFeatures, LogRetention, Member, NodeId, Raft,
-    SNAPSHOT_BYTES_PER_SECOND, StopReason, Timing,
+    APPEND_ENTRIES_MAX, LogRetention, Raft, SNAPSHOT_BYTES_PER_SECOND, StopReason, Timing,
 };
 use kelp_seams::Executor;
+use kelp_state::{ClusterId, GroupId, KnownFeatures, Member, NodeId};
 use kelp_storage::{Damage, Database, DatabaseOptions, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::base::events::wait_until_set;
-use crate::observe::status_report::ReportedBackups;
 use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;

@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_raft::shard::ShardState;
-use kelp_raft::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId, Raft, RaftStatus};
+use kelp_admin::status_report::ReportedBackups;
+use kelp_raft::{Raft, RaftStatus};
 use kelp_seams::{Clock, Monotonic, WallMillis};
+use kelp_state::shard::ShardState;
+use kelp_state::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId};
 use kelp_storage::{Database, StorageMetrics};
 use prometheus::{Registry, TextEncoder};
 
@@ -21,7 +23,6 @@ use crate::replica::disk_space::DiskSpace;
 use crate::replica::integrity::{Compared, Comparison};
 use crate::replica::quarantine::Alarms;
 use crate::security::tls::TlsMaterial;
-use status_report::ReportedBackups;
 
 mod access;
 mod activity;
@@ -42,11 +43,6 @@ mod samples;
 #[cfg(test)]
 pub(crate) mod tests;
 mod traffic;
-
-#[doc(hidden)]
-pub use kelp_admin::cluster_view;
-#[doc(inline)]
-pub use kelp_admin::{logs, status_report};
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
 pub use crate::security::handshake_refusal::HandshakeRefusal;

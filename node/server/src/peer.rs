@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use kelp_raft::{Boot, DatabaseId, NodeId};
+use kelp_state::{Boot, DatabaseId, NodeId};
 
 mod addresses;
 mod book;

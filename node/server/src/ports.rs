@@ -11,5 +11,3 @@ pub(crate) mod redis_port;
 pub(crate) mod relay;
 pub mod services;
 mod shard;
-
-pub use services::{administration, backup, members};

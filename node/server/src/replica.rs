@@ -26,9 +26,10 @@ pub(crate) mod subscribers;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::access::Credential;
-use kelp_raft::{ACCESS_FEATURES, Command, GroupId, Operation, Raft, Timing};
+use kelp_raft::{Raft, Timing};
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::access::Credential;
+use kelp_state::{ACCESS_FEATURES, Command, GroupId, Operation};
 use kelp_storage::Seams;
 
 use apply_lag::ApplyLag;

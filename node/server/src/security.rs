@@ -3,5 +3,3 @@
 pub(crate) mod handshake_refusal;
 pub(crate) mod link_secret;
 pub mod tls;
-
-pub use kelp_admin::certs;

@@ -4,6 +4,3 @@
 pub mod local;
 #[cfg(test)]
 pub(crate) mod replica;
-
-#[cfg(feature = "testing")]
-pub use kelp_admin::testing::up;

@@ -13,7 +13,7 @@ mod reports;
 use std::time::Duration;
 
 use kelp_client::{ConnectError, Connection, ConnectionOptions, Login, TokioTransport};
-use kelp_server::administration::{AccessRequest, Changed};
+use kelp_server::ports::services::administration::{AccessRequest, Changed};
 use kelp_wire::{Request, Status};
 use tokio::time::Instant;
 

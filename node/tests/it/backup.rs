@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_client::{ClientError, Expiry};
 use kelp_raft::RestoreError;
-use kelp_server::backup::{TakeOptions, take};
+use kelp_server::ports::services::backup::{TakeOptions, take};
 use kelp_storage::BackupError;
 
 use crate::cluster::TestCluster;

@@ -10,12 +10,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_admin::certs::{Authority, Bundle, NodeRequest, describe};
 use kelp_client::{Tls, TokioTransport, Transport as _};
-use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, ManualClock, SystemClock, WallMillis};
-use kelp_server::certs::{Authority, Bundle, NodeRequest, describe};
-use kelp_server::features::KNOWN_FEATURES;
-use kelp_server::tls::{CertificateFiles, TlsMaterial};
+use kelp_server::replica::features::KNOWN_FEATURES;
+use kelp_server::security::tls::{CertificateFiles, TlsMaterial};
+use kelp_state::{ClusterId, NodeId};
 use kelp_test_kit::{Kelp, Metrics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;

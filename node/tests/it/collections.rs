@@ -10,7 +10,7 @@ use kelp_client::{
     Client, ClientError, CollectionType, Condition, Content, Expiry, Operation, ScanOptions,
     Status, Transaction, WatchOptions,
 };
-use kelp_server::features::FIRST_RELEASE_FEATURES;
+use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{
     RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction, SessionId,
     VALUE_BYTES_MAX, Watch, WriteOptions, encode_request,

@@ -3,8 +3,8 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use kelp_admin::status_report::{ReportedHeartbeat, ReportedRole};
 use kelp_server::node::TelemetryMode;
-use kelp_server::status_report::{ReportedHeartbeat, ReportedRole};
 use kelp_test_kit::Metrics;
 
 use crate::cluster::{TestCluster, wait_until};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kelp_admin::certs::{Authority, Bundle};
 use kelp_client::Client;
 use kelp_seams::{Clock, ManualClock, SystemClock, WallMillis};
-use kelp_server::administration::{AccessRequest, CertsRequest};
-use kelp_server::certs::{Authority, Bundle};
+use kelp_server::ports::services::administration::{AccessRequest, CertsRequest};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};

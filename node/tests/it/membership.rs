@@ -1,6 +1,8 @@
 //! Adding, removing and moving nodes while the cluster serves.
 
-use kelp_server::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
+use kelp_server::ports::services::members::{
+    ChangeDone, ChangeRequest, RequestedChange, RequestedMember,
+};
 
 use crate::cluster::{TestCluster, TestNode, assert_has, block_on, eventually, long_timeout};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kelp_server::members::{RequestedChange, RequestedMember};
+use kelp_server::ports::services::members::{RequestedChange, RequestedMember};
 
 use crate::cluster::{TestCluster, assert_has, eventually, eventually_async, flip_bit};
 use crate::membership::{change, wait_for_voters};

@@ -35,7 +35,7 @@ pub(crate) mod wire;
 use std::thread;
 use std::time::Duration;
 
-use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
+use kelp_state::{ACCESS_FEATURES, KnownFeatures};
 
 use crate::cluster::{ClusterOptions, TestCluster, block_on, eventually, wait_until};
 use wire::{Wire, encode};

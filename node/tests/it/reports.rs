@@ -1,8 +1,8 @@
 //! A node's reports can be fetched through another node.
 
+use kelp_admin::status_report::StatusReport;
 use kelp_client::{ClientError, Executed};
-use kelp_server::reports::{ReportKind, ReportRequest};
-use kelp_server::status_report::StatusReport;
+use kelp_server::observe::reports::{ReportKind, ReportRequest};
 
 use crate::cluster::{TestCluster, eventually, long_timeout, wait_until};
 

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kelp_admin::status_report::ReportedRole;
 use kelp_client::{Executed, RequestOptions, ScanOptions, ScanRange};
-use kelp_server::status_report::ReportedRole;
 use kelp_wire::Status;
 
 use crate::cluster::{TIMEOUT, TestCluster, eventually_async};

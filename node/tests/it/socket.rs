@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use kelp_client::Tls;
-use kelp_server::tls::default_provider;
+use kelp_server::security::tls::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, Stream, SupportedProtocolVersion};

@@ -2,7 +2,7 @@
 //!
 //! It does not trust the nemesis: a hook that does nothing must not yield "valid".
 
-use kelp_server::observe::status_report::{ReportedHeartbeat, StatusReport};
+use kelp_admin::status_report::{ReportedHeartbeat, StatusReport};
 
 use crate::fault::{Action, Fault, FaultKind};
 use crate::servers::View;

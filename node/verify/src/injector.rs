@@ -6,10 +6,10 @@ mod split;
 
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_history::{Anomaly, Mark, Note};
 use kelp_seams::Monotonic;
-use kelp_server::base::lock::lock;
-use kelp_server::ports::members::RequestedChange;
+use kelp_server::ports::services::members::RequestedChange;
 use kelp_wire::NodeId;
 use kelp_workloads::Env;
 use tokio::sync::watch;

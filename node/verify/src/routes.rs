@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Datagrams, Listener, TokioTransport, Transport};
-use kelp_server::base::lock::lock;
 use kelp_wire::NodeId;
 use kelp_workloads::ClientHost;
 

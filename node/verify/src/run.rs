@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kelp_admin::lock::lock;
 use kelp_client::TokioTransport;
 use kelp_history::{Anomaly, History, Note};
 use kelp_seams::SystemClock;
-use kelp_server::base::lock::lock;
 use kelp_wire::NodeId;
 use kelp_workloads::{Bulk, Env, EnvParts, Random, Workload};
 use tokio::sync::watch;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kelp_admin::status_report::FullStatus;
 use kelp_client::{
     Client, ClientError, ConnectionOptions, Operation, RequestOptions, ScanOptions, ScanRange,
 };
 use kelp_redis::Reply;
-use kelp_server::observe::status_report::FullStatus;
-use kelp_server::ports::members::{ChangeRequest, RequestedChange};
+use kelp_server::ports::services::members::{ChangeRequest, RequestedChange};
 use kelp_wire::NodeId;
 use kelp_workloads::{Addresses, Target};
 use tokio::time::{Instant, sleep};

@@ -7,8 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use kelp_redis::Lookups;
 use kelp_seams::{Completion, Job, Next, Step, mutant};
-use kelp_state::internal::RedisEffects;
-use kelp_state::{ApplyError, EntryApplier, StateError, StateView, UnknownFeatures};
+use kelp_state::{ApplyError, EntryApplier, RedisEffects, StateError, StateView, UnknownFeatures};
 use kelp_storage::{IndexedBatch, LogPosition, ReadView, StagedVersion, StorageError};
 use tokio::sync::watch;
 

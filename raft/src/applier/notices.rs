@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use kelp_redis::Event;
-use kelp_state::internal::RedisEffects;
-use kelp_state::{AppliedEntry, Changes, Revision, StateView};
+use kelp_state::{AppliedEntry, Changes, RedisEffects, Revision, StateView};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 

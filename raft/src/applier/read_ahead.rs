@@ -14,8 +14,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use kelp_redis::Request;
 use kelp_seams::{Clock, Executor, Job, JobHandle, Next, Step};
-use kelp_state::internal::{Fetcher, Misses};
-use kelp_state::{CommandOpcode, Commands, Entry, LogIndex, OperationRef, StateError, StateView};
+use kelp_state::{
+    CommandOpcode, Commands, Entry, Fetcher, LogIndex, Misses, OperationRef, StateError, StateView,
+};
 use kelp_storage::Keyspace;
 
 use super::Unflushed;

@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_redis::Lookups;
-use kelp_state::internal::RedisEffects;
-use kelp_state::{AppliedEntry, ApplyError, CommandOpcode, Entry, NodeId};
+use kelp_state::{AppliedEntry, ApplyError, CommandOpcode, Entry, NodeId, RedisEffects};
 use kelp_storage::{IndexedBatch, LogEntry, LogPosition};
 
 use super::Mailbox;

@@ -5,7 +5,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-pub(crate) use kelp_state::internal::CodecError;
+pub(crate) use kelp_state::CodecError;
 
 /// A message body, or a part of one. `docs/formats/peer.md` has the layouts.
 pub(crate) trait Codec: Sized {

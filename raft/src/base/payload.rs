@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kelp_seams::ColdCollect;
-use kelp_state::internal::{BLANK, MembershipPayload};
+use kelp_state::{BLANK, MembershipPayload};
 
 use crate::base::codec::CodecError;
 use crate::base::type_config::{
     EntryBytes, LogPayload, MemberNode, Membership, node_of, raft_node, voter_sets,
 };
 
-pub(crate) use kelp_state::internal::{is_entry, is_membership};
+pub(crate) use kelp_state::{is_entry, is_membership};
 
 /// Encodes a payload; a normal one is returned as it is.
 pub(crate) fn encode(payload: &LogPayload) -> Bytes {

@@ -1,7 +1,7 @@
 //! openraft's type parameters, and checked conversions to and from Kelp's types.
 //!
 //! openraft sees node ids as `u64` and a log entry as opaque bytes; everything outside the
-//! modules that name openraft sees [`NodeId`] and [`Entry`](crate::Entry).
+//! modules that name openraft sees [`NodeId`] and [`Entry`](kelp_state::Entry).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,7 +28,7 @@ pub(crate) type RaftEntry = openraft::Entry<LeaderId, LogPayload>;
 pub(crate) type Membership = openraft::Membership<u64, MemberNode>;
 pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
 
-/// An encoded [`Entry`](crate::Entry), opaque to openraft.
+/// An encoded [`Entry`](kelp_state::Entry), opaque to openraft.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct EntryBytes(pub(crate) Bytes);
 

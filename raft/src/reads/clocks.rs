@@ -24,8 +24,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Boottime, Clock, WallMillis, mutant};
-use kelp_state::internal::DATES;
-use kelp_state::{MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader};
+use kelp_state::{
+    DATES, MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader,
+};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;

@@ -2,10 +2,9 @@
 //!
 //! A replica knows more than its state: the hashes of its last entries, and its log.
 
-use kelp_state::internal::{BLANK, is_entry};
 use kelp_state::{
-    ChainHash, ClusterId, Divergence, Entry, GroupId, KnownFeatures, Lineage, LogIndex, Position,
-    Relation, Revision, StateReader, StateView,
+    BLANK, ChainHash, ClusterId, Divergence, Entry, GroupId, KnownFeatures, Lineage, LogIndex,
+    Position, Relation, Revision, StateReader, StateView, is_entry,
 };
 use kelp_storage::{Database, LogEntry, LogNumber};
 

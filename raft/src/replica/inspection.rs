@@ -123,7 +123,7 @@ pub enum InspectedPayload {
     Blank,
     /// A membership change.
     Membership(InspectedMembership),
-    /// The exact bytes that were proposed: an encoded [`Entry`](crate::Entry).
+    /// The exact bytes that were proposed: an encoded [`Entry`](kelp_state::Entry).
     Normal(Bytes),
 }
 

@@ -32,7 +32,7 @@ impl Raft {
         self.inner.published.chains.at(index)
     }
 
-    /// The recent results of [`HashAt`](crate::Operation::HashAt), oldest first.
+    /// The recent results of [`HashAt`](kelp_state::Operation::HashAt), oldest first.
     pub fn range_hashes(&self) -> watch::Receiver<VecDeque<RangeHash>> {
         self.inner.published.ranges.done.clone()
     }

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kelp_seams::ColdSort;
-use kelp_state::internal::STRING_BYTES_MAX;
-use kelp_state::{LogIndex, Member, NodeId};
+use kelp_state::{LogIndex, Member, NodeId, STRING_BYTES_MAX};
 use openraft::ChangeMembers;
 use openraft::Instant;
 use openraft::async_runtime::WatchReceiver;

@@ -4,10 +4,9 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_state::internal::{collection_prefix_bytes, is_entry};
 use kelp_state::{
     ChainHash, CommandOpcode, Entry, EntryApplier, Epoch, GroupId, KnownFeatures, ReplicatedTime,
-    Revision, StateView, SubBatch,
+    Revision, StateView, SubBatch, collection_prefix_bytes, is_entry,
 };
 use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
 

@@ -11,16 +11,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::{WallMillis, mutant};
-use kelp_state::access::{AUDIT_RECORDS_MAX, AuditRecord};
-use kelp_state::internal::{
-    AuditCounts, AuditKind, EpochRow, cluster_ranges, encode_newest_node, encode_revision_base,
-    trust_range, users_range,
+use kelp_state::access::{
+    AUDIT_RECORDS_MAX, AuditCounts, AuditKind, AuditRecord, trust_range, users_range,
 };
 use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
-    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EPOCH_FEATURES, GroupId,
-    KnownFeatures, Member, MembershipRecord, MetaKey, NodeId, Revision, StateError, StateKey,
-    StateReader, StateView, UnknownFeatures,
+    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EPOCH_FEATURES, EpochRow,
+    GroupId, KnownFeatures, Member, MembershipRecord, MetaKey, NodeId, Revision, StateError,
+    StateKey, StateReader, StateView, UnknownFeatures, cluster_ranges, encode_newest_node,
+    encode_revision_base,
 };
 use kelp_storage::{
     Backup, BackupError, BackupFolder, Database, DatabaseId, Direction, EntryTerm, Keyspace,

@@ -10,7 +10,7 @@ impl Raft {
         self.inner.sync.mode()
     }
 
-    /// Whether the log waits for an entry over [`ENTRY_BYTES_MAX`](crate::ENTRY_BYTES_MAX), which
+    /// Whether the log waits for an entry over [`ENTRY_BYTES_MAX`](kelp_state::ENTRY_BYTES_MAX), which
     /// takes long also on a healthy disk.
     pub fn is_syncing_large_entry(&self) -> bool {
         self.inner.sync.is_syncing_large_entry()

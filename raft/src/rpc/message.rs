@@ -11,8 +11,7 @@ mod snapshot;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
-use kelp_state::internal::CONFIRM_LEADER;
-use kelp_state::{CLOCK_FEATURES, GroupId, NodeId};
+use kelp_state::{CLOCK_FEATURES, CONFIRM_LEADER, GroupId, NodeId};
 
 use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::task::copy_step;

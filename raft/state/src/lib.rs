@@ -5,8 +5,8 @@
 //!                                                      '--> EntryOutcome, Changes
 //! ```
 //!
-//! The crate knows nothing of consensus. `kelp-raft` orders the entries, calls
-//! [`EntryApplier::apply`] for each, and re-exports the public items of this crate.
+//! The crate knows nothing of consensus. `kelp-raft` orders the entries, and calls
+//! [`EntryApplier::apply`] for each.
 //!
 //! Invariants:
 //! - The result of an entry depends only on the state and the entry, so all replicas agree.
@@ -22,7 +22,7 @@ mod apply;
 mod changes;
 mod counts;
 mod features;
-mod fuzzing;
+pub mod fuzzing;
 mod lineage;
 mod model;
 mod payload;
@@ -33,23 +33,22 @@ mod state;
 #[doc(hidden)]
 pub mod testing;
 
-pub use apply::reference;
-pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
+pub use apply::{
+    AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, RedisEffects, is_digest,
+    reference,
+};
 pub use changes::in_segments::WholeChanges;
 pub use changes::{Change, Changes, Trimmed, TypedChange, Waiter, Watched};
-#[doc(hidden)]
 pub use counts::{
     AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, KeySize,
     PrefixSize, Sizes, SlotCounts, StateCounts, UsageDeadlines, UsageScope,
 };
 pub use features::{
-    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
-    RELEASE_0_3_FEATURES, UnknownFeatures, indexed_head_bytes, sstable_format,
-};
-pub use features::{
-    CLOCK_FEATURES, COSTS_FEATURES, EPOCH_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES,
-    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, PARTS_FEATURES, RAISED_BASE_MAX, RELAY_FEATURES,
-    SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
+    ACCESS_FEATURES, CLOCK_FEATURES, CONFIRM_LEADER, COSTS_FEATURES, DATES, EPOCH_FEATURES,
+    EXACT_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, MIGRATION_FEATURES, OPERATION_FEATURES,
+    OWN_COMMANDS_FEATURES, PAGES_FEATURES, PARTS_FEATURES, RAISED_BASE_MAX, REDIS_FEATURES,
+    RELAY_FEATURES, RELEASE_0_3_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES,
+    UnknownFeatures, command_bytes_max, indexed_head_bytes, sstable_format, value_bytes_max,
 };
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
@@ -57,32 +56,21 @@ pub use model::{
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,
     CommandOpcode, CommandRef, CommandReply, Commands, Condition, ConditionRef, DatabaseId,
     Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX, Entry,
-    EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId, KEY_BYTES_MAX, LogIndex, MachineClock,
-    Member, NodeId, Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime,
-    ReplyStatus, Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder,
-    SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
+    EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId, KEY_BYTES_MAX, LARGE_COMMAND_BYTES_MAX,
+    LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, LogIndex, MachineClock, Member, NodeId,
+    Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime, ReplyStatus,
+    Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder, SubBatchId,
+    SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
     TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
 };
-pub use model::{LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
-pub use state::{
-    AppliedRecord, CachedRecord, CachedRequest, ChainRecord, Epoch, HashPass, Limits,
-    MembershipRecord, MetaKey, NodeProgress, NotCached, Page, PageLimits, Record, RedisView, Scan,
-    ScanRange, ScanStep, ScanSteps, SessionRecord, StateError, StateKey, StateReader, StateView,
+pub use payload::{
+    BLANK, CodecError, MEMBERSHIP_V1, MEMBERSHIP_V2, MembershipPayload, STRING_BYTES_MAX, is_entry,
+    is_membership,
 };
-
-/// What only `kelp-raft` needs; not a stable API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::access::{AuditCounts, AuditKind, trust_range, users_range};
-    pub use crate::apply::RedisEffects;
-    pub use crate::features::{CONFIRM_LEADER, DATES};
-    pub use crate::fuzzing::state_records;
-    pub use crate::payload::{
-        BLANK, CodecError, MEMBERSHIP_V1, MEMBERSHIP_V2, MembershipPayload, STRING_BYTES_MAX,
-        is_entry, is_membership,
-    };
-    pub use crate::state::{
-        EpochRow, Fetcher, Misses, cluster_ranges, collection_prefix_bytes, encode_newest_node,
-        encode_revision_base,
-    };
-}
+pub use state::{
+    AppliedRecord, CachedRecord, CachedRequest, ChainRecord, Epoch, EpochRow, Fetcher, HashPass,
+    Limits, MembershipRecord, MetaKey, Misses, NodeProgress, NotCached, Page, PageLimits, Record,
+    RedisView, Scan, ScanRange, ScanStep, ScanSteps, SessionRecord, StateError, StateKey,
+    StateReader, StateView, cluster_ranges, collection_prefix_bytes, encode_newest_node,
+    encode_revision_base,
+};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{LogRetention, NodeId};
+use kelp_raft::LogRetention;
+use kelp_state::NodeId;
 
 use super::{Cause, Watched};
 use crate::sim::net::{Cut, DatagramFault, Death, NetProfile};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::Transport;
-use kelp_raft::{NodeId, Timing};
+use kelp_raft::Timing;
+use kelp_state::NodeId;
 
 use super::{Cause, LONG, Watched};
 use crate::sim::net::Death;

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use kelp_client::Transport;
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_test_kit::Metrics;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

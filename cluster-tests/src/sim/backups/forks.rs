@@ -3,7 +3,8 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, ENTRY_REVISIONS, EPOCH_FEATURES, NodeId, Revision, Until};
+use kelp_raft::{ENTRY_REVISIONS, Until};
+use kelp_state::{ClusterId, EPOCH_FEATURES, NodeId, Revision};
 
 use super::driver::Driver;
 use super::offline::{self, RESTORED_CLUSTER};
@@ -235,7 +236,7 @@ pub(super) fn restore_on_each_node(driver: &mut Driver) -> Result<(), Failure> {
     let knobs = Knobs {
         cluster: RESTORED_CLUSTER,
         nodes: 3,
-        features: kelp_server::features::KNOWN_FEATURES,
+        features: kelp_server::replica::features::KNOWN_FEATURES,
         ..driver.plan.knobs.clone()
     };
     let mut other = driver.new_site(knobs);

@@ -8,16 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_backup::{Coverage, Destination, Goal, Repository, RepositoryError, Restored};
-use kelp_raft::{
-    ClusterId, GroupId, Member, NewCluster, NodeId, RestoreAs, StateReader, StateView, Until,
-};
+use kelp_raft::{NewCluster, RestoreAs, Until};
 use kelp_seams::{
     BlockingWork, Executor, Job, JobHandle, ManualClock, SeededRng, SteppedExecutor,
     ThreadExecutor, WallMillis,
 };
-use kelp_server::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_server::node::GROUP;
+use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_server::replica::restored;
+use kelp_state::{ClusterId, GroupId, Member, NodeId, StateReader, StateView};
 use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, Vfs};
 
 use super::store::{Frozen, target};

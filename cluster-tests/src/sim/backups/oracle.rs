@@ -3,8 +3,9 @@
 use std::sync::atomic::AtomicU64;
 
 use kelp_backup::{RepositoryError, Restored};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{NodeId, Relation, RestoreAs, Revision, Until};
+use kelp_raft::{RestoreAs, Until};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{NodeId, Relation, Revision};
 use kelp_storage::MemFs;
 
 use super::driver::Driver;

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_admin::status_report::ReportedBackups;
 use kelp_client::Client;
-use kelp_raft::{ENTRY_REVISIONS, NodeId, Position, Revision, ScanRange, StateView};
+use kelp_raft::ENTRY_REVISIONS;
 use kelp_seams::Clock;
-use kelp_server::status_report::ReportedBackups;
+use kelp_state::{NodeId, Position, Revision, ScanRange, StateView};
 
 use super::Schedule;
 use crate::sim::cluster::Cluster;

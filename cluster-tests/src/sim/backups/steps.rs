@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_backup::Retention;
-use kelp_raft::{EPOCH_FEATURES, SyncMode};
+use kelp_raft::SyncMode;
 use kelp_seams::Clock;
-use kelp_server::backup::{TakeError, Wanted, add_generation};
-use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::ports::services::backup::{TakeError, Wanted, add_generation};
+use kelp_server::replica::features::KNOWN_FEATURES;
+use kelp_state::EPOCH_FEATURES;
 use kelp_storage::{MemFs, Seams};
 use kelp_workloads::{RedisConnection, Target};
 use tokio::time::{Instant, timeout_at};
@@ -96,7 +97,7 @@ fn disturb_leader(driver: &mut Driver) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn isolate(driver: &Driver, node: kelp_raft::NodeId) {
+pub(super) fn isolate(driver: &Driver, node: kelp_state::NodeId) {
     let cluster = &driver.site.cluster;
     for other in cluster.others(node) {
         cluster

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_backup::{Change, Object, Pending, Repository, RepositoryError, Store, Target};
-use kelp_raft::ClusterId;
+use kelp_state::ClusterId;
 use kelp_storage::Seams;
 use tokio::time::sleep;
 

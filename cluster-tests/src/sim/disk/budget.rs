@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 /// The limit on damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

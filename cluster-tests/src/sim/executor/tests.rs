@@ -1,7 +1,7 @@
 use std::path::Path;
 
-use kelp_raft::NodeId;
 use kelp_seams::blocking;
+use kelp_state::NodeId;
 use kelp_storage::Vfs;
 
 use super::*;

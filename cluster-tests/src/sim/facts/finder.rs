@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kelp_raft::{
-    Entry, InspectedPayload, InspectedWork, Inspection, LogIndex, NodeId, Role, SubBatchId,
-};
+use kelp_raft::{InspectedPayload, InspectedWork, Inspection, Role};
 use kelp_seams::Monotonic;
+use kelp_state::{Entry, LogIndex, NodeId, SubBatchId};
 use kelp_storage::EntryTerm;
 
 use super::{Fact, Facts};

@@ -1,7 +1,8 @@
 //! Tests of fact detection with fake observations.
 
-use kelp_raft::{ChainHash, InspectedWork, Inspection, LogIndex, NodeId, Role, StampMillis, Term};
+use kelp_raft::{InspectedWork, Inspection, Role};
 use kelp_seams::Monotonic;
+use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
 use kelp_storage::{EntryTerm, LogPosition};
 
 use super::*;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kelp_raft::{ChainHash, Inspection, LogIndex, NodeId};
+use kelp_raft::Inspection;
+use kelp_state::{ChainHash, LogIndex, NodeId};
 
 use super::InvariantViolation;
 

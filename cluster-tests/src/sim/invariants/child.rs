@@ -1,6 +1,6 @@
 //! The invariants of a shard that a split has made.
 
-use kelp_raft::LogIndex;
+use kelp_state::LogIndex;
 
 use super::Invariants;
 

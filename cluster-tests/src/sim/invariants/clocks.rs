@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::{Commands, Entry, InspectedPayload, LogIndex, NodeId, OperationRef, StampMillis};
+use kelp_raft::InspectedPayload;
 use kelp_seams::{MachineBoot, Monotonic};
+use kelp_state::{Commands, Entry, LogIndex, NodeId, OperationRef, StampMillis};
 
 use super::{CommittedLog, InvariantViolation};
 

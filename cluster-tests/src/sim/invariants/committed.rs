@@ -1,6 +1,7 @@
 //! The committed log. Each entry is copied from the first node that reports it as committed.
 
-use kelp_raft::{InspectedPayload, LogIndex};
+use kelp_raft::InspectedPayload;
+use kelp_state::LogIndex;
 use kelp_storage::{EntryTerm, LogPosition};
 
 /// An entry that was committed.

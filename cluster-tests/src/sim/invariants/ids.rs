@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kelp_raft::{InspectedPayload, LogIndex, NodeId};
+use kelp_raft::InspectedPayload;
+use kelp_state::{LogIndex, NodeId};
 
 use super::InvariantViolation;
 

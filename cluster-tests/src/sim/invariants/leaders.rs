@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use kelp_raft::{Inspection, LogIndex, NodeId, Role};
+use kelp_raft::{Inspection, Role};
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::{EntryTerm, LogPosition};
 
 use super::runs::TermRuns;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kelp_raft::{InspectedMembership, InspectedPayload, LogIndex, NodeId};
+use kelp_raft::{InspectedMembership, InspectedPayload};
+use kelp_state::{LogIndex, NodeId};
 
 use super::{CommittedLog, InvariantViolation, Invariants, Watched};
 

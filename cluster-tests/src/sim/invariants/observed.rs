@@ -1,6 +1,7 @@
 //! The interface through which invariants inspect a replica or a fake.
 
-use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection, LogIndex, Raft};
+use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection, Raft};
+use kelp_state::LogIndex;
 use kelp_storage::LogPosition;
 
 /// An inspectable replica. Errors are strings, because no caller distinguishes them.

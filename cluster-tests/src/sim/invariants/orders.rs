@@ -2,7 +2,8 @@
 
 use std::fmt::Debug;
 
-use kelp_raft::{Inspection, LogIndex, NodeId};
+use kelp_raft::Inspection;
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::LogPosition;
 
 use super::{InvariantViolation, Mark, Order};

@@ -3,7 +3,8 @@
 //! With a short log retention, every node may commit, apply and discard an entry within one tick.
 //! Its leader has appended it at least one tick earlier, because a message takes a tick.
 
-use kelp_raft::{EntrySource, InspectedEntry, LogIndex};
+use kelp_raft::{EntrySource, InspectedEntry};
+use kelp_state::LogIndex;
 use kelp_storage::LogPosition;
 
 use super::Observed;

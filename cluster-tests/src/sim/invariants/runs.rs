@@ -1,6 +1,6 @@
 //! The run-length encoded terms of a log, kept after its process has exited.
 
-use kelp_raft::LogIndex;
+use kelp_state::LogIndex;
 use kelp_storage::EntryTerm;
 
 use super::Observed;

@@ -2,7 +2,8 @@
 
 mod fixture;
 
-use kelp_raft::{ChainHash, Inspection, StampMillis, Term};
+use kelp_raft::Inspection;
+use kelp_state::{ChainHash, StampMillis, Term};
 
 use super::*;
 use fixture::{FIRST, Fixture, index, leader, node, position, vote};

@@ -1,6 +1,7 @@
 //! Invariant violations, one variant per invariant.
 
-use kelp_raft::{ChainHash, InspectedVote, LogIndex, NodeId};
+use kelp_raft::InspectedVote;
+use kelp_state::{ChainHash, LogIndex, NodeId};
 use kelp_storage::{EntryTerm, LogPosition};
 
 /// A mark of a replica that must not go back.

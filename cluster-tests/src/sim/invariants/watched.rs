@@ -1,6 +1,7 @@
 //! The observed state of one node across restarts.
 
-use kelp_raft::{EntrySource, InspectedMembership, InspectedVote, Inspection, LogIndex, NodeId};
+use kelp_raft::{EntrySource, InspectedMembership, InspectedVote, Inspection};
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::LogPosition;
 
 use super::orders;

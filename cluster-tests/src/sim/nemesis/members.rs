@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{MemberChange, NodeId};
+use kelp_raft::MemberChange;
+use kelp_state::NodeId;
 
 use super::Remedy;
 use crate::sim::SimRng;

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Role};
+use kelp_raft::Role;
+use kelp_state::NodeId;
 
 use crate::sim::SimRng;
 use crate::sim::cluster::Cluster;

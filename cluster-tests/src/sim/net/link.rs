@@ -21,8 +21,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{BusError, NodeId, PeerClass, SendPermit};
+use kelp_raft::{BusError, PeerClass, SendPermit};
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use tokio::sync::oneshot;
 
 use super::effects::Answer;

@@ -10,8 +10,9 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use kelp_raft::{BusError, HandleError, NodeId, PeerBus, PeerClass, PeerHandler, SendPermit};
+use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 use kelp_server::peer::PeerMesh;
+use kelp_state::NodeId;
 use tokio::time::{Instant, timeout_at};
 
 use super::Network;

@@ -5,7 +5,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::connection::RETRY_MIN;

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use tokio::time::{Instant, sleep};
 
 use super::Network;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 
 use super::connection::{Connection, ConnectionId};
 use super::counters::NetCounters;

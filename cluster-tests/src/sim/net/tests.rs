@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::Transport;
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 

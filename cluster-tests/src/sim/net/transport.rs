@@ -9,7 +9,7 @@ use std::task::Poll;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use kelp_client::{BoxStream, Datagrams, Listener, Transport};
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::Network;
 use super::connection::{Endpoint, Side};

@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use kelp_history::{History, timeline};
+
 use super::child;
 use super::options::Options;
-use crate::history::{History, timeline};
 use crate::sim::{Failure, Trace};
 
 const TRACE: &str = "trace.jsonl";

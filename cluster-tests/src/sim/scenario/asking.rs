@@ -3,7 +3,8 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, ReadError, ReadPoint};
+use kelp_raft::{ReadError, ReadPoint};
+use kelp_state::{LogIndex, NodeId};
 
 use super::demand;
 use crate::sim::Failure;

@@ -5,10 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{
-    ClusterId, GroupId, LogIndex, Member, NewCluster, NodeId, PinnedState, StateReader, StateView,
-};
+use kelp_raft::{NewCluster, PinnedState};
 use kelp_seams::{Clock, SeededRng, SystemClock, ThreadExecutor, WallMillis};
+use kelp_state::{ClusterId, GroupId, LogIndex, Member, NodeId, StateReader, StateView};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams, Vfs};
 
 use super::asking::ask;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::{
     Scenario, demand, demand_detection, follower, is_out, leader, not_staged, reach,

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use kelp_raft::{Member, MemberChange, NodeId, Record, Revision, StateKey};
+use kelp_raft::MemberChange;
+use kelp_state::{Member, NodeId, Record, Revision, StateKey};
 use kelp_storage::{Keyspace, Renewal, WriteBatch};
 
 use super::{Scenario, demand, demand_detection, leader, offline_seams, staged};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Timing};
+use kelp_raft::Timing;
+use kelp_state::NodeId;
 
 use super::asking::Reads;
 use super::{

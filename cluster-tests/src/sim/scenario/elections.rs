@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, Timing};
+use kelp_raft::Timing;
+use kelp_state::{LogIndex, NodeId};
 
 use super::{Scenario, demand, has_applied, isolate, leader, leads, reconnect, seen, staged};
 use crate::sim::net::Death;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{Deadline, StampMillis, Timing};
+use kelp_raft::Timing;
+use kelp_state::{Deadline, StampMillis};
 
 use super::{Scenario, demand, leader, staged};
 use crate::sim::net::Death;

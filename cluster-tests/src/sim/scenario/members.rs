@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{MemberChange, NodeId, Role};
+use kelp_raft::{MemberChange, Role};
+use kelp_state::NodeId;
 
 use super::{Scenario, demand, leader, not_staged, staged};
 use crate::sim::net::Death;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use kelp_raft::{Boot, NodeId};
+use kelp_state::{Boot, NodeId};
 use kelp_storage::{DatabaseOptions, Renewal};
 
 use super::{Scenario, demand_detection, offline_seams, reach, reach_enough_load, staged};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{LogRetention, NodeId, Term};
+use kelp_raft::LogRetention;
+use kelp_state::{NodeId, Term};
 
 use super::{
     Scenario, catch_up, demand, demand_steady_progress, follower, isolate, join, leader, leads,

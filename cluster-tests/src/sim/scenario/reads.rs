@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{EntryBuilder, NodeId, Role, Timing};
+use kelp_raft::{Role, Timing};
+use kelp_state::{EntryBuilder, NodeId};
 use kelp_storage::LogPosition;
 
 use super::asking::{Reads, ask};

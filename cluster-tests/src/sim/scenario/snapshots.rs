@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{
-    InspectedMembership, InspectedPayload, LogIndex, LogRetention, NodeId, SubBatchOutcome, Timing,
-};
+use kelp_raft::{InspectedMembership, InspectedPayload, LogRetention, Timing};
+use kelp_state::{LogIndex, NodeId, SubBatchOutcome};
 
 use super::asking::ask;
 use super::{

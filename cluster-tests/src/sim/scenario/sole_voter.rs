@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, MemberChange, NodeId};
+use kelp_raft::MemberChange;
+use kelp_state::{LogIndex, NodeId};
 
 use super::asking::{Answer, ask};
 use super::reads::{cut_clients, heal_clients};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{KnownFeatures, NodeId, PAGES_FEATURES};
 use kelp_redis::layout::{owner_of, record_key};
 use kelp_redis::{Store, inspect_collections};
-use kelp_server::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
+use kelp_server::replica::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
+use kelp_state::{KnownFeatures, NodeId, PAGES_FEATURES};
 
 use super::asking::Reads;
 use super::{Scenario, demand, leader, reach};

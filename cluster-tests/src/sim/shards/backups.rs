@@ -1,8 +1,9 @@
 //! The run `backups`: splits, and then what an operator and a pod learn of each shard.
 
-use kelp_raft::{GroupId, NodeId, RestoreAs, Revision, StateView, Until};
+use kelp_raft::{RestoreAs, Until};
 use kelp_seams::Clock;
-use kelp_server::administration::{AccessRequest, NodeStanding};
+use kelp_server::ports::services::administration::{AccessRequest, NodeStanding};
+use kelp_state::{GroupId, NodeId, Revision, StateView};
 
 use super::scripts;
 use super::sharded::Sharded;

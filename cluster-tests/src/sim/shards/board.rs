@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_client::{Client, Transport};
-use kelp_raft::NodeId;
+use kelp_history::{History, ProcessId};
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 
 use super::tables::TableChange;
-use crate::history::{History, ProcessId};
 use crate::sim::clock::WorldClock;
 use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::world::World;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::certs::{Bundle, BundleKind, node_name};
 use kelp_seams::Clock;
-use kelp_server::certs::{Bundle, BundleKind, node_name};
-use kelp_server::tls::TlsMaterial;
+use kelp_server::security::tls::TlsMaterial;
+use kelp_state::{ClusterId, NodeId};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, NodeId, StateView};
+use kelp_history::{KeyLimits, check_keys};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId, StateView};
 
 use super::board::{TAG_START, slot};
 use super::groups::{Period, cover_all};
 use super::log_check;
 use super::sharded::Sharded;
 use super::traffic::{EXPIRING, PREFIXES, Traffic};
-use crate::history::{KeyLimits, check_keys};
 use crate::sim::{Death, Failure, states, workload};
 
 /// A key of database 1, which only shard 0 may keep.

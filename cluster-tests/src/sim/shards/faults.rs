@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
-use kelp_raft::shard::{FIRST_SHARD, ShardMap};
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
+use kelp_state::shard::{FIRST_SHARD, ShardMap};
 
 use super::groups::Groups;
 use crate::sim::cluster::Cluster;

@@ -9,9 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use kelp_raft::shard::{FIRST_SHARD, SLOT_END, ShardMap, ShardState};
-use kelp_raft::{ChainHash, GroupId, LogIndex, NodeId, Raft, StateError};
+use kelp_raft::Raft;
 use kelp_seams::Monotonic;
+use kelp_state::shard::{FIRST_SHARD, SLOT_END, ShardMap, ShardState};
+use kelp_state::{ChainHash, GroupId, LogIndex, NodeId, StateError};
 
 use super::board::{Observation, slot};
 use super::tables::{TableChange, Tables};
@@ -311,7 +312,7 @@ impl Period {
         self.state
             .iter()
             .flat_map(versions)
-            .map(kelp_raft::Revision::get)
+            .map(kelp_state::Revision::get)
             .collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_workloads::{JOBS, Target};
 use tokio::sync::watch;
 

@@ -11,19 +11,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
-use kelp_raft::reference::ReferenceModel;
-use kelp_raft::shard::{FIRST_SHARD, MapChange, ShardCommand, origin_of};
-use kelp_raft::{
+use kelp_history::{History, LogOrderReport, LoggedEntry, Refused, check_log_order_of_keys};
+use kelp_redis::Request;
+use kelp_state::access::Credential;
+use kelp_state::reference::ReferenceModel;
+use kelp_state::shard::{FIRST_SHARD, MapChange, ShardCommand, origin_of};
+use kelp_state::{
     CommandIdentity, Entry, Expiry, GroupId, Operation, OperationRef, SessionId, SubBatch,
     SubBatchBuilder, SubBatchOutcome,
 };
-use kelp_redis::Request;
 
 use super::board::slot;
 use super::groups::Groups;
 use super::traffic::PREFIXES;
-use crate::history::{History, LogOrderReport, LoggedEntry, Refused, check_log_order_of_keys};
 
 /// Checks the calls on the keys in `slots`, which `shard` has in the end.
 pub(super) fn check(

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use kelp_client::RequestOptions;
-use kelp_raft::{GroupId, NodeId};
-use kelp_server::administration::{AccessRequest, ShardRequest, ShardsReport, SplitRequest};
-use kelp_server::members::{ChangeRequest, RequestedChange, RequestedMember};
+use kelp_server::ports::services::administration::{
+    AccessRequest, ShardRequest, ShardsReport, SplitRequest,
+};
+use kelp_server::ports::services::members::{ChangeRequest, RequestedChange, RequestedMember};
+use kelp_state::{GroupId, NodeId};
 
 use super::sharded::Sharded;
 use crate::sim::Failure;

@@ -1,7 +1,7 @@
 //! A shard loses its majority under relayed load, and rejoins from a survivor.
 
-use kelp_raft::NodeId;
 use kelp_seams::Clock;
+use kelp_state::NodeId;
 
 use super::relay::Route;
 use super::scripts::SECOND;

@@ -10,11 +10,10 @@ mod messages;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{
-    CommandRef, Entry, GroupId, InspectedPayload, LogIndex, NodeId, Role, SubBatch, Timing,
-};
+use kelp_raft::{InspectedPayload, Role, Timing};
 use kelp_redis::Reply;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{CommandRef, Entry, GroupId, LogIndex, NodeId, SubBatch};
 
 use super::board::slot;
 use super::router::Answer;

@@ -3,11 +3,11 @@
 use std::sync::mpsc;
 
 use futures_util::FutureExt;
-use kelp_raft::{
+use kelp_redis::Reply;
+use kelp_state::{
     BatchNumber, Boot, Command, CommandIdentity, CommandReply, EntryBuilder, NodeId, Operation,
     ReplyStatus, SessionId, SubBatchBuilder, SubBatchId, SubBatchOutcome,
 };
-use kelp_redis::Reply;
 
 use super::router::Router;
 use super::scripts::SECOND;

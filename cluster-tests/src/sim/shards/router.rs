@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_redis::Reply;
+use kelp_state::NodeId;
 use kelp_workloads::{RedisConnection, Target};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_client::RequestOptions;
-use kelp_raft::GroupId;
+use kelp_state::GroupId;
 
 use super::board::slot;
 use super::end::UNSHARDED_KEY;

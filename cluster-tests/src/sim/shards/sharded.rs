@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, NodeId, RaftStatus};
+use kelp_history::Call;
+use kelp_raft::RaftStatus;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId};
 
 use super::board::Board;
 use super::faults::Faults;
@@ -14,7 +16,6 @@ use super::loads::Load;
 use super::router::Router;
 use super::scripts::SECOND;
 use super::{pipelines, upgrade};
-use crate::history::Call;
 use crate::sim::backups::Schedule;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
-use kelp_raft::{NodeId, Revision, StateReader};
+use kelp_state::shard::{FIRST_SHARD, ShardCommand, SharedTable};
+use kelp_state::{NodeId, Revision, StateReader};
 
 use super::faults;
 use super::repeats::{self, EarlyWrite};

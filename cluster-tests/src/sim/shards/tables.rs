@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kelp_raft::access::AccessTable;
-use kelp_raft::{StateError, StateView};
 use kelp_redis::{Reply, Settings};
+use kelp_state::access::AccessTable;
+use kelp_state::{StateError, StateView};
 use tokio::time::sleep;
 
 use super::board::Observation;

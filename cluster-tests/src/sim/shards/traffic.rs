@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_client::{Client, Executed, RequestOptions};
-use kelp_raft::NodeId;
+use kelp_history::{CallId, Operation, ProcessId, Seen};
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use tokio::time::sleep;
 
 use super::board::{Observation, slot};
 use super::listings;
 use super::router::{Router, Unserved};
-use crate::history::{CallId, Operation, ProcessId, Seen};
 
 /// The starts of the keys that the history has. The tag follows.
 pub(super) const PREFIXES: [&str; 3] = [STRING, LIST, COUNTER];

@@ -1,8 +1,8 @@
 //! An upgrade that is held below the feature version of the relay, and finished between splits.
 
-use kelp_raft::{GroupId, KnownFeatures, RELAY_FEATURES};
-use kelp_server::administration::AccessRequest;
-use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::ports::services::administration::AccessRequest;
+use kelp_server::replica::features::KNOWN_FEATURES;
+use kelp_state::{GroupId, KnownFeatures, RELAY_FEATURES};
 
 use super::sharded::Sharded;
 use crate::sim::{Death, Failure};

@@ -1,4 +1,4 @@
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 use super::*;
 

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use kelp_client::{CallError, Connection};
-use kelp_raft::NodeId;
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 use kelp_server::node::RespOutage;
+use kelp_state::NodeId;
 use kelp_wire::Status;
 use kelp_workloads::{ClientHost, Env, RedisConnection, put_or_get};
 use tokio::time::{Instant, sleep, timeout_at};

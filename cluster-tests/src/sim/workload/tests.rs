@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_server::testing::local::{LocalCluster, VirtualClock};
+use kelp_state::NodeId;
 use kelp_test_kit::quick_or_full;
 use tokio::sync::watch;
 use tokio::time::timeout;

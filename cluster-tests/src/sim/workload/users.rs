@@ -12,14 +12,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use kelp_client::{BoxStream, Client, ClientError, ConnectError, Connection, Login};
-use kelp_raft::NodeId;
-use kelp_server::administration::{AccessRequest, Changed};
+use kelp_history::Anomaly;
+use kelp_server::ports::services::administration::{AccessRequest, Changed};
+use kelp_state::NodeId;
 use kelp_wire::Status;
 use kelp_workloads::{ClientFactory, ClientHost, Env, Violation, Workload, put_or_get};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::history::Anomaly;
 
 pub(in crate::sim) const NAME: &str = "users";
 

@@ -5,10 +5,10 @@ mod tests;
 
 use std::fmt;
 
-use kelp_raft::NodeId;
+use kelp_history::Mark;
+use kelp_state::NodeId;
 
 use super::World;
-use crate::history::Mark;
 use crate::sim::cluster::Cluster;
 use crate::sim::node::SimNode;
 use crate::sim::{Fact, Host, NetProfile};

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, RaftStatus};
+use kelp_raft::RaftStatus;
+use kelp_state::{LogIndex, NodeId};
 
 use super::World;
 use crate::sim::Failure;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 
 use crate::sim::cluster::Cluster;
 use crate::sim::workload::Env;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
+use kelp_history::{KeyLimits, check_keys, check_log_order};
+use kelp_state::shard::FIRST_SHARD;
 
 use super::World;
-use crate::history::{KeyLimits, check_keys, check_log_order};
 use crate::sim::{Failure, states, workload};
 
 /// Time limit for a healed cluster to converge.

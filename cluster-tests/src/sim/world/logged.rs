@@ -1,10 +1,11 @@
 //! The committed log as the checker of histories reads it.
 
 use bytes::Bytes;
-use kelp_raft::{GroupId, InspectedPayload, Term};
+use kelp_history::LoggedEntry;
+use kelp_raft::InspectedPayload;
+use kelp_state::{GroupId, Term};
 
 use super::World;
-use crate::history::LoggedEntry;
 use crate::sim::invariants::CommittedEntry;
 
 impl World {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::World;
 use crate::sim::net::{Cut, Death, NameService};

@@ -1,6 +1,7 @@
 //! Passes each replica to the invariants of its shard.
 
-use kelp_raft::{GroupId, LogIndex, Raft};
+use kelp_raft::Raft;
+use kelp_state::{GroupId, LogIndex};
 
 use super::World;
 use crate::sim::Failure;

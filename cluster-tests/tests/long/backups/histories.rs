@@ -3,11 +3,9 @@
 use std::process::Command;
 
 use kelp_backup::{Generation, History, Repository, Target};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{
-    ArchivedEntries, ClusterId, ENTRY_REVISIONS, EntryBuilder, Position, Relation, Revision,
-    StampMillis,
-};
+use kelp_raft::{ArchivedEntries, ENTRY_REVISIONS};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{ClusterId, EntryBuilder, Position, Relation, Revision, StampMillis};
 use kelp_storage::{EntryTerm, LogEntry, LogIndex, Seams};
 use kelp_test_kit::{Process, output};
 

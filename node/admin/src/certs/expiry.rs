@@ -85,8 +85,8 @@ pub fn in_words(time: Duration) -> String {
 mod tests {
     use std::path::Path;
 
-    use kelp_raft::ClusterId;
     use kelp_seams::{ManualClock, SeededRng};
+    use kelp_state::ClusterId;
 
     use super::super::{Authority, summarize};
     use super::*;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use kelp_raft::{ClusterId, NodeId};
+use kelp_state::{ClusterId, NodeId};
 use rcgen::SanType;
 
 use super::CertsError;

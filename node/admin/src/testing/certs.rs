@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{ManualClock, SeededRng, WallMillis};
+use kelp_state::{ClusterId, NodeId};
 
 use crate::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
 

@@ -3,8 +3,9 @@
 //! Both cover all entries before them, so they also show that the archive continues the generation.
 //! A restore that ends within a segment reaches the end of that segment in a trial.
 
-use kelp_raft::{ChainHash, ClusterId, ENTRY_REVISIONS, Epoch, Replay, Revision, Until};
+use kelp_raft::{ENTRY_REVISIONS, Replay, Until};
 use kelp_seams::mutant;
+use kelp_state::{ChainHash, ClusterId, Epoch, Revision};
 use kelp_storage::LogEntry;
 
 use crate::error::{RepositoryError, Result, time_text};

@@ -1,7 +1,7 @@
 //! Which evidence in a target refuses a state.
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{Divergence, Position, Relation, Revision};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{Divergence, Position, Relation, Revision};
 
 use super::formats::entries;
 use super::{CLUSTER, add, now, repository, state, writer};

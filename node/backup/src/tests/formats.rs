@@ -1,10 +1,8 @@
 use std::path::Path;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{
-    ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Epoch, GroupId, Lineage, Revision,
-    Until,
-};
+use kelp_raft::{ArchivedEntries, ENTRY_REVISIONS, Until};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{ChainHash, ClusterId, Epoch, GroupId, Lineage, Revision};
 use kelp_storage::{Backup, EntryTerm, LogEntry, LogIndex};
 use proptest::prelude::*;
 

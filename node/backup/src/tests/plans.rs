@@ -4,8 +4,9 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{Revision, Until};
+use kelp_raft::Until;
+use kelp_state::Revision;
+use kelp_state::shard::FIRST_SHARD;
 
 use crate::inventory::{Damage, Listed};
 use crate::segment::SegmentName;

@@ -1,7 +1,8 @@
 use std::num::NonZeroUsize;
 
-use kelp_raft::shard::{FIRST_SHARD, Origin};
-use kelp_raft::{ClusterId, ENTRY_REVISIONS, GroupId, Revision};
+use kelp_raft::ENTRY_REVISIONS;
+use kelp_state::shard::{FIRST_SHARD, Origin};
+use kelp_state::{ClusterId, GroupId, Revision};
 
 use super::{CLUSTER, add, admit, now, prune, repository, state, writer};
 use crate::{EarlierEnd, Repository, shard};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::administration::{AccessRequest, AuditEntry, ShardQuery};
+use kelp_server::ports::services::administration::{AccessRequest, AuditEntry, ShardQuery};
 use serde::Serialize;
 use time::OffsetDateTime;
 

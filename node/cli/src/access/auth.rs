@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure};
-use kelp_server::ports::administration::{AccessRequest, AuthInfo, Changed};
+use kelp_server::ports::services::administration::{AccessRequest, AuthInfo, Changed};
 use serde::Serialize;
 
 use super::request::send;

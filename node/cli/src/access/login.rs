@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kelp_command::{Environment, Exit, Failure, files, terminal};
-use kelp_server::ports::administration::{AccessRequest, UserInfo};
+use kelp_server::ports::services::administration::{AccessRequest, UserInfo};
 
 use super::request::send_and_identify;
 use crate::base::output::printable;

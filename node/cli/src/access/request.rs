@@ -10,8 +10,10 @@ use kelp_client::wire::Request;
 use kelp_client::{ClientError, Executed, Status};
 use kelp_command::refusal::is_of_older_node;
 use kelp_command::{Exit, Failure, block_on};
-use kelp_raft::ClusterId;
-use kelp_server::ports::administration::{AccessRequest, CertsRequest, ShardRequest, SplitRequest};
+use kelp_server::ports::services::administration::{
+    AccessRequest, CertsRequest, ShardRequest, SplitRequest,
+};
+use kelp_state::ClusterId;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use kelp_client::Login;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_server::ports::administration::{AccessRequest, Changed, UserInfo};
+use kelp_server::ports::services::administration::{AccessRequest, Changed, UserInfo};
 use serde::Serialize;
 
 use super::request::send;

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use kelp_admin::config::quantity::parse_duration;
 use kelp_client::{
     Client, ClientBuilder, ClientError, ConnectError, Connection, ConnectionOptions, Consistency,
     Expiry, Login, RequestOptions, Tls, TokioTransport,
 };
 use kelp_command::failure::with_hint;
 use kelp_command::{Environment, Exit, Failure, block_on};
-use kelp_raft::ClusterId;
-use kelp_server::config::quantity::parse_duration;
+use kelp_state::ClusterId;
 use tokio::time::Instant;
 
 use super::login::LoginOptions;

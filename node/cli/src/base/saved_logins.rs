@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use kelp_command::{Environment, Exit, Failure, files};
-use kelp_raft::ClusterId;
+use kelp_state::ClusterId;
 use kelp_transfer::text;
 use serde::{Deserialize, Serialize};
 

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kelp_admin::certs::pem;
 use kelp_client::Tls;
 use kelp_command::{Exit, Failure, files};
 use kelp_seams::SystemClock;
-use kelp_server::security::certs::pem;
 use kelp_server::security::tls::bundle_tls;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use kelp_admin::cluster_view::{Answer, ClusterView};
 use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_seams::{Clock as _, SystemClock};
-use kelp_server::observe::cluster_view::{Answer, ClusterView};
 use kelp_server::observe::reports::ReportKind;
 
 use super::shard::routing::{Queried, Routing};

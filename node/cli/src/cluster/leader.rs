@@ -1,9 +1,9 @@
 //! `kelp leader`: shows the leader or transfers leadership.
 
 use clap::{Args, Subcommand};
+use kelp_admin::cluster_view::ClusterView;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::observe::cluster_view::ClusterView;
-use kelp_server::ports::members::RequestedChange;
+use kelp_server::ports::services::members::RequestedChange;
 use serde_json::json;
 
 use super::member::request_change;

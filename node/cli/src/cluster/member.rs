@@ -5,13 +5,15 @@ mod list;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use kelp_admin::config::members::MemberSettings;
+use kelp_admin::config::quantity::parse_duration;
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
-use kelp_server::config::MemberSettings;
-use kelp_server::config::quantity::parse_duration;
-use kelp_server::ports::administration::ShardNode;
-use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
+use kelp_server::ports::services::administration::ShardNode;
+use kelp_server::ports::services::members::{
+    ChangeDone, ChangeRequest, RequestedChange, RequestedMember,
+};
 use serde::Serialize;
 
 use super::join::Join;

@@ -9,11 +9,11 @@ mod options;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::config::members::host_of;
 use kelp_command::Failure;
 use kelp_command::words::for_shell;
-use kelp_server::config::members::host_of;
-use kelp_server::observe::cluster_view::Answer;
-use kelp_server::ports::administration::{ShardNode, ShardQuery};
+use kelp_server::ports::services::administration::{ShardNode, ShardQuery};
 use serde::Serialize;
 
 use super::shard::query;

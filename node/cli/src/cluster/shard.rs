@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::administration::{
+use kelp_server::ports::services::administration::{
     AccessRequest, ShardQuery, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
 };
 use serde::de::DeserializeOwned;

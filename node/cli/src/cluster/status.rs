@@ -4,9 +4,9 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use clap::Args;
+use kelp_admin::cluster_view::{Answer, ClusterView, Health};
+use kelp_admin::status_report::StatusReport;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
-use kelp_server::observe::status_report::StatusReport;
 use tokio::time::{Instant, sleep};
 
 use super::shard::routing::{Routing, ShardChoice};

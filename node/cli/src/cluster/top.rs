@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::HumanBytes;
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::config::quantity::parse_duration;
 use kelp_command::{Exit, Failure, block_on, keyboard, terminal};
-use kelp_server::config::quantity::parse_duration;
-use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::metrics::{
     CLIENT_REQUEST_DURATION, CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS,
     RESP_COMMAND_DURATION, RESP_COMMANDS, RESP_FAILURES, WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
@@ -308,7 +308,7 @@ fn bytes(count: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kelp_server::testing::up;
+    use kelp_admin::testing::up;
     use serde_json::{Value, json};
 
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, block_on};
-use kelp_server::ports::administration::AccessRequest;
+use kelp_server::ports::services::administration::AccessRequest;
 use serde_json::json;
 
 use super::shard::routing::Routing;

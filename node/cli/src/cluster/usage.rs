@@ -9,7 +9,9 @@ use clap::Args;
 use indicatif::HumanBytes;
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Exit, Failure};
-use kelp_server::ports::administration::{AccessRequest, ShardQuery, Total, Usage, UsageQuery};
+use kelp_server::ports::services::administration::{
+    AccessRequest, ShardQuery, Total, Usage, UsageQuery,
+};
 use kelp_transfer::record::escape;
 
 use crate::access::request::send;

@@ -5,9 +5,9 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use clap::Args;
+use kelp_admin::config::quantity::{QuantityError, parse_duration};
 use kelp_client::Expiry;
 use kelp_command::{Exit, Failure};
-use kelp_server::config::quantity::{QuantityError, parse_duration};
 
 use super::DataArgs;
 use super::get::absent;

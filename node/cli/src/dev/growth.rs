@@ -5,12 +5,14 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::time::Duration;
 
+use kelp_admin::certs::{Authority, NodeRequest};
 use kelp_client::{Client, RequestOptions};
 use kelp_command::{Exit, Failure, files, terminal};
-use kelp_raft::NodeId;
 use kelp_seams::SystemClock;
-use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
-use kelp_server::security::certs::{Authority, NodeRequest};
+use kelp_server::ports::services::members::{
+    ChangeDone, ChangeRequest, RequestedChange, RequestedMember,
+};
+use kelp_state::NodeId;
 
 use super::cluster::{NODES_MAX, io_failure, rng};
 use super::cluster_file::{ClusterFile, ClusterNode};

@@ -30,8 +30,8 @@ use kelp_command::{Failure, terminal};
 use kelp_console::guard::{Guarded, Site};
 use kelp_console::{ApiError, console_file, guard, json_response, wrong_method};
 use kelp_server::base::accept::AcceptLoop;
-use kelp_server::ports::administration::ShardsReport;
 use kelp_server::ports::http::connections;
+use kelp_server::ports::services::administration::ShardsReport;
 use serde_json::{Map, Value, json};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
+use kelp_admin::lock::lock;
 use kelp_seams::{Clock, SystemClock, WallMillis};
-use kelp_server::base::lock::lock;
 use serde::Serialize;
 use tokio::sync::watch;
 

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kelp_admin::status_report::{ReportedRole, StatusReport};
 use kelp_client::Client;
 use kelp_command::Failure;
-use kelp_server::observe::status_report::{ReportedRole, StatusReport};
 use tokio::time::sleep;
 
 use crate::base::tls_files::tls_of_bundle;

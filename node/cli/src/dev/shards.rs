@@ -7,7 +7,7 @@ use std::io;
 
 use kelp_command::{Failure, files};
 use kelp_redis::cluster::SLOT_COUNT;
-use kelp_server::ports::administration::{ReportedShard, ShardRequest, SplitRequest};
+use kelp_server::ports::services::administration::{ReportedShard, ShardRequest, SplitRequest};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::sleep;

@@ -9,11 +9,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use kelp_admin::lock::lock;
 use kelp_client::{Client, ClientError, Executed, Login, Status};
 use kelp_console::ApiError;
 use kelp_redis::cluster::slot_of;
-use kelp_server::base::lock::lock;
-use kelp_server::ports::administration::ReportedShard;
+use kelp_server::ports::services::administration::ReportedShard;
 use serde::Serialize;
 pub(crate) use tally::Report;
 use tally::Tally;

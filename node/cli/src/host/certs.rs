@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
-use kelp_command::words::for_shell;
-use kelp_command::{Exit, Failure, terminal};
-use kelp_raft::{ClusterId, NodeId};
-use kelp_seams::{OsRng, Rng, SystemClock};
-use kelp_server::security::certs::{
+use kelp_admin::certs::{
     Authority, CertsError, Identity, NodeRequest, describe, is_internal_name, layout, pem,
     random_cluster, summarize_der,
 };
+use kelp_command::words::for_shell;
+use kelp_command::{Exit, Failure, terminal};
+use kelp_seams::{OsRng, Rng, SystemClock};
+use kelp_state::{ClusterId, NodeId};
 
 use crate::base::Context;
 use crate::cluster::node_name::NodeName;

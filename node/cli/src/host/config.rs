@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 
 use clap::{Args, Subcommand, ValueEnum};
+use kelp_admin::config::layers::Merged;
+use kelp_admin::config::variables;
 use kelp_command::{Environment, Exit, Failure, terminal};
-use kelp_server::config::{Merged, variables};
 use serde_json::json;
 
 use super::start::{OptionArgs, settings};

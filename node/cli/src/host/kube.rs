@@ -9,10 +9,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use kelp_admin::config::members::MemberSettings;
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
-use kelp_server::config::{MemberSettings, StartSettings};
-use kelp_server::ports::members::RequestedChange;
+use kelp_server::config::StartSettings;
+use kelp_server::ports::services::members::RequestedChange;
 use tokio::time::sleep;
 
 use super::start::{OptionArgs, settings};

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use directory::Rebuild;
+use kelp_admin::config::members::MemberSettings;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::config::MemberSettings;
-use kelp_server::ports::members::{RequestedChange, RequestedMember};
+use kelp_server::ports::services::members::{RequestedChange, RequestedMember};
 
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};

@@ -8,13 +8,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use kelp_admin::certs::{describe, layout};
 use kelp_backup::{Goal, time_text};
 use kelp_command::words::for_shell;
 use kelp_command::{Environment, Exit, Failure, terminal};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, RestoreAs, Revision};
-use kelp_server::ports::administration::ShardNode;
-use kelp_server::security::certs::{describe, layout};
+use kelp_raft::RestoreAs;
+use kelp_server::ports::services::administration::ShardNode;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, Revision};
 
 use crate::cluster::new_node::start_command;
 

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use kelp_admin::config::layers::{Layers, Merged};
+use kelp_admin::config::options::{OPTIONS, Shape};
+use kelp_admin::config::variables;
 use kelp_command::{Environment, Exit, Failure};
-use kelp_server::config::options::Shape;
-use kelp_server::config::{Layers, Merged, NodeSettings, OPTIONS, StartSettings, variables};
+use kelp_server::config::{NodeSettings, StartSettings};
 use kelp_server::process;
 use kelp_transfer::text;
 

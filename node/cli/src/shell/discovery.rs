@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kelp_admin::status_report::StatusReport;
 use kelp_client::ClientError;
 use kelp_command::Failure;
 use kelp_command::refusal::is_denial;
-use kelp_raft::ClusterId;
-use kelp_server::observe::status_report::StatusReport;
+use kelp_state::ClusterId;
 
 use crate::base::connection::Target;
 

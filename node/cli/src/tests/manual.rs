@@ -1,7 +1,7 @@
 //! Compares the manual with the code: commands, flags, defaults, ports, metrics, limits and versions.
 
+use kelp_admin::config::options::OPTIONS;
 use kelp_seams::SeededRng;
-use kelp_server::config::OPTIONS;
 use kelp_server::observe::metrics;
 use kelp_server::replica::features::KNOWN_FEATURES;
 
@@ -119,7 +119,7 @@ fn every_metric_in_the_manual_exists() {
 fn each_limit_stands_once_and_is_that_of_the_code() {
     const KIB: usize = 1 << 10;
     const MIB: usize = 1 << 20;
-    let range_keys_max = kelp_raft::TRANSACTION_RANGE_KEYS_MAX as usize;
+    let range_keys_max = kelp_state::TRANSACTION_RANGE_KEYS_MAX as usize;
     let limits = [
         ("Key |", kelp_wire::KEY_BYTES_MAX / KIB),
         ("Value, ", kelp_wire::LARGE_VALUE_BYTES_MAX / MIB),
@@ -133,7 +133,7 @@ fn each_limit_stands_once_and_is_that_of_the_code() {
         ("Changes that", kelp_raft::CHANGES_BYTES_MAX / MIB),
         ("Databases on the Redis", kelp_redis::DATABASE_COUNT.into()),
         ("Reply |", kelp_redis::REPLY_BYTES_MAX / MIB),
-        ("Users", kelp_raft::access::USERS_MAX),
+        ("Users", kelp_state::access::USERS_MAX),
     ];
     let tables = [GUARANTEES, REDIS, USERS].map(|page| page.split_once("\n## Limits\n").unwrap().1);
     let tables = tables.concat();

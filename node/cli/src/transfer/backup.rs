@@ -13,9 +13,10 @@ use kelp_backup::Repository;
 use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
-use kelp_raft::ClusterId;
 use kelp_server::config::settings::parse_backup_keep;
-use kelp_server::ports::backup::{self, StaleStep, TakeError, TakeOptions, Wanted};
+use kelp_server::ports::services::backup;
+use kelp_server::ports::services::backup::{StaleStep, TakeError, TakeOptions, Wanted};
+use kelp_state::ClusterId;
 use kelp_storage::{Backup, BackupError, BackupFolder};
 use serde::Serialize;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::administration::AccessRequest;
+use kelp_server::ports::services::administration::AccessRequest;
 use kelp_transfer::import::{self, Clients, ImportOptions, InputFormat, RedisOptions, SourceTls};
 use kelp_transfer::record::Columns;
 

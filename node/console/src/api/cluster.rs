@@ -13,13 +13,13 @@ pub(super) use collected::Collected;
 use collected::MemberAnswer;
 pub(crate) use collected::read_any_report;
 use futures_util::future::join_all;
-use kelp_server::observe::cluster_view::{ClusterView, Health};
+use kelp_admin::cluster_view::{ClusterView, Health};
+use kelp_admin::status_report::ReportedMember;
 use kelp_server::observe::history::{
     DiskFigures, Event, RecentRequest, SERIES, SampleRing, Samples,
 };
-use kelp_server::observe::status_report::ReportedMember;
-use kelp_server::ports::administration::ReportedShard;
 use kelp_server::ports::http::hosts::{host_of, is_loopback};
+use kelp_server::ports::services::administration::ReportedShard;
 use serde::Serialize;
 
 use super::login::Caller;

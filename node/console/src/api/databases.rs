@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use kelp_redis::DATABASE_COUNT;
-use kelp_server::ports::administration::DatabaseSize;
+use kelp_server::ports::services::administration::DatabaseSize;
 use serde::Serialize;
 
 use super::Call;

@@ -3,10 +3,10 @@
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
-use kelp_raft::access::Credential;
 use kelp_redis::acl::{Action, KeyAccess, Rights, Selector};
 use kelp_server::access::{AccessRefusal, RightsCheck};
 use kelp_server::ports::http::client;
+use kelp_state::access::Credential;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

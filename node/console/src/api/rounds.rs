@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_server::peer::heartbeat::HeartbeatState;
+use kelp_state::NodeId;
 use kelp_wire::Status;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kelp_raft::access::Credential;
+use kelp_admin::lock::lock;
 use kelp_seams::{Monotonic, Rng};
-use kelp_server::base::lock::lock;
+use kelp_state::access::Credential;
 use sha2::{Digest, Sha256};
 
 /// A working day.

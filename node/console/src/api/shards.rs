@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use kelp_redis::cluster::SLOT_COUNT;
-use kelp_server::ports::administration::{ShardSlots, ShardsReport, SlotSummary};
+use kelp_server::ports::services::administration::{ShardSlots, ShardsReport, SlotSummary};
 use serde::Serialize;
 
 use super::Call;

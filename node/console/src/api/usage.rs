@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_server::ports::administration::UsageQuery;
+use kelp_server::ports::services::administration::UsageQuery;
 
 use super::Call;
 use super::keys::bytes;

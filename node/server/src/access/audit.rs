@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use kelp_raft::access::AuditRecord;
-use kelp_raft::{Raft, Revision};
+use kelp_admin::logs;
+use kelp_raft::Raft;
 use kelp_redis::arguments::shown;
 use kelp_seams::Executor;
+use kelp_state::Revision;
+use kelp_state::access::AuditRecord;
 use serde::{Deserialize, Serialize};
 
 use super::{Access, AccessError};
-use crate::observe::logs;
 
 /// The records that are read at a time: at most 2 MB.
 pub(crate) const PAGE_RECORDS_MAX: usize = 1_000;

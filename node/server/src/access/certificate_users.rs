@@ -1,9 +1,9 @@
 //! Decides by the names in a client's certificate which user it stands for.
 
-use kelp_raft::ClusterId;
-use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId};
+use kelp_admin::certs::Identity;
+use kelp_state::ClusterId;
+use kelp_state::access::{AccessTable, CertificateId, Credential, SerialId};
 
-use crate::security::certs::Identity;
 use crate::security::tls::ClientCertificate;
 
 /// A Kelp client name decides first, then the whole names. Names of two users decide nothing.

@@ -7,23 +7,23 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
-use kelp_raft::shard::{FIRST_SHARD, SharedTable};
-use kelp_raft::{
-    ACCESS_FEATURES, Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus,
-};
+use kelp_admin::certs::pem::hexadecimal;
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use kelp_seams::ColdSort;
+use kelp_state::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
+use kelp_state::shard::{FIRST_SHARD, SharedTable};
+use kelp_state::{
+    ACCESS_FEATURES, Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus,
+};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::audit::without_keys;
 use super::edit::{keep_password_numbers, new_user};
 use super::{Access, AccessRefusal, UserEdit, source_text};
-use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::replica::shard::{ShardError, ShardReport, TableChange};
-use crate::security::certs::pem::hexadecimal;
 
 /// The time for a change, with its retries: that of a request without a deadline.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -232,7 +232,7 @@ impl Access {
     }
 
     pub(crate) fn has_flush_ids(&self) -> bool {
-        self.parts.replica.raft.features() >= kelp_raft::EPOCH_FEATURES
+        self.parts.replica.raft.features() >= kelp_state::EPOCH_FEATURES
     }
 
     fn queue_record(&self, actor: Actor, description: &str, kind: AccessChange) {
@@ -436,7 +436,9 @@ fn subject_of(version: u32) -> &'static str {
         ACCESS_FEATURES => "users and revocations",
         EXACT_FEATURES => "removals of a user's certificate from an open cluster",
         MIGRATION_FEATURES => "selectors, glob patterns of keys and rules with a first argument",
-        kelp_raft::SLOT_RULE_FEATURES | kelp_raft::SHARD_FEATURES => "the commands of `kelp shard`",
+        kelp_state::SLOT_RULE_FEATURES | kelp_state::SHARD_FEATURES => {
+            "the commands of `kelp shard`"
+        }
         _ => "rules that limit channels or databases",
     }
 }

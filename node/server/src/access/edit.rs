@@ -7,13 +7,13 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::access::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User};
+use kelp_admin::certs::client_name;
 use kelp_redis::acl::{CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, Rights, RuleError};
 use kelp_redis::arguments::shown;
+use kelp_state::access::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User};
 
 use super::certificate_users::is_whole_name;
 use super::passwords::{PasswordDigest, number_of};
-use crate::security::certs::client_name;
 
 /// The longest name of a user. The hello of the binary protocol has a byte for its length.
 const NAME_BYTES_MAX: usize = 255;
@@ -320,7 +320,7 @@ fn parse_certificate(name: &[u8]) -> Result<String, String> {
                 .bytes()
                 .all(|byte| byte.is_ascii_graphic() && byte != b'*')
             && !name.to_ascii_lowercase().ends_with("kelp.internal");
-        is_whole || client_name(kelp_raft::ClusterId::new([0; 16]), name).is_ok()
+        is_whole || client_name(kelp_state::ClusterId::new([0; 16]), name).is_ok()
     };
     let valid = std::str::from_utf8(name).ok().filter(is_valid);
     valid.map(str::to_owned).ok_or_else(|| {

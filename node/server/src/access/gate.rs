@@ -12,9 +12,9 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::ACCESS_FEATURES;
-use kelp_raft::access::{Credential, SerialId, User, UserId};
 use kelp_redis::acl::{MissingRight, Rights};
+use kelp_state::ACCESS_FEATURES;
+use kelp_state::access::{Credential, SerialId, User, UserId};
 
 use super::certificate_users::credential_of;
 use super::table_watch::TableWatch;

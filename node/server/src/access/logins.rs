@@ -20,14 +20,14 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use hmac::{Hmac, KeyInit, Mac};
-use kelp_raft::access::{Credential, PasswordKind, USERS_MAX, User, UserId};
+use kelp_admin::lock::lock;
 use kelp_seams::{Clock, Executor, Job, JobHandle, Next, Rng, Step};
+use kelp_state::access::{Credential, PasswordKind, USERS_MAX, User, UserId};
 use sha2::Sha256;
 use tokio::sync::watch;
 
 use super::AccessRefusal;
 use super::passwords::{PasswordDigest, number_of};
-use crate::base::lock::lock;
 use crate::observe::AccessMetrics;
 
 pub(super) use queue::Source;

@@ -9,8 +9,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kelp_raft::access::{Credential, User};
-use kelp_raft::{ACCESS_FEATURES, BusError, GroupId, NodeId, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{BusError, PeerBus, PeerClass, SendPermit};
+use kelp_state::access::{Credential, User};
+use kelp_state::{ACCESS_FEATURES, GroupId, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};

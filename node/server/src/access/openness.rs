@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::access::{AccessTable, Credential, UserId};
+use kelp_admin::lock::lock;
+use kelp_admin::status_report::{ReportedAccess, ReportedOpenClient};
 use kelp_seams::Monotonic;
+use kelp_state::access::{AccessTable, Credential, UserId};
 
 use super::{Access, Peer};
-use crate::base::lock::lock;
 use crate::observe::OpenUser;
-use crate::observe::status_report::{ReportedAccess, ReportedOpenClient};
 use crate::security::tls::PortTls;
 
 /// The most clients that a node lists. Each status report carries them.

@@ -1,7 +1,7 @@
 //! Hashes of passwords (`docs/formats/access.md`).
 
 use argon2::{Algorithm, Argon2, Params, Version};
-use kelp_raft::access::{PasswordKind, User};
+use kelp_state::access::{PasswordKind, User};
 use sha2::{Digest, Sha256};
 
 /// The memory of Argon2id in KiB, and its passes: the minimum that OWASP recommends.

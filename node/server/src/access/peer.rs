@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kelp_admin::certs::Identity;
+
 use super::PortKind;
-use crate::security::certs::Identity;
 use crate::security::tls::{ClientCertificate, PortStream, PortTls};
 
 /// What is known about a client before its first request.

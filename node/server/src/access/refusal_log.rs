@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
+use kelp_admin::lock::lock;
 use kelp_redis::Outcome;
 use kelp_redis::acl::ScriptRefusal;
 use kelp_seams::Clock;
 
 use super::{Access, AccessRefusal, Peer};
-use crate::base::lock::lock;
 
 /// The entries that are kept, as in Redis: about 64 KiB.
 const ENTRIES_MAX: usize = 128;

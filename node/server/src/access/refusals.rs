@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use kelp_raft::access::{AccessTable, Credential, User};
+use kelp_admin::lock::lock;
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_seams::Monotonic;
+use kelp_state::access::{AccessTable, Credential, User};
 
 use super::logins::Source;
 use super::{Access, AccessRefusal, Peer};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::observe::LoginOutcome;
-use crate::observe::logs::AUDIT_TARGET;
 
 /// The time between two lines about one reason and source.
 const LINE_INTERVAL: Duration = Duration::from_mins(1);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use kelp_raft::access::AccessTable;
+use kelp_state::access::AccessTable;
 use tokio::sync::watch;
 
 use super::when_woken::WhenWoken;

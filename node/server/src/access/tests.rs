@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kelp_raft::access::{AccessChange, AccessTable, Credential, Revocation, User, UserId};
-use kelp_raft::{ClusterId, MIGRATION_FEATURES};
+use kelp_admin::certs::Identity;
 use kelp_redis::table;
+use kelp_state::access::{AccessChange, AccessTable, Credential, Revocation, User, UserId};
+use kelp_state::{ClusterId, MIGRATION_FEATURES};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
 use super::UserEdit;
 use super::certificate_users::credential_of;
 use super::edit::new_user;
-use crate::security::certs::Identity;
 use crate::security::tls::ClientCertificate;
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);

@@ -260,7 +260,7 @@ mod tests {
     fn the_largest_value_passes_under_any_ceiling() {
         let plan = plan(1);
         assert!(!plan.is_sufficient());
-        assert!(plan.request_bytes_max() > kelp_raft::LARGE_COMMAND_BYTES_MAX);
+        assert!(plan.request_bytes_max() > kelp_state::LARGE_COMMAND_BYTES_MAX);
         assert!(plan.replies / 2 > FRAME_BYTES_MAX);
         assert!(plan.reply_bytes_max() > kelp_wire::LARGE_VALUE_BYTES_MAX);
     }

@@ -1,8 +1,7 @@
 //! The value of the option `memory`, and its default: from the process's cgroups or the machine.
 
+use kelp_admin::config::quantity::parse_bytes;
 use kelp_command::system;
-
-use super::quantity::parse_bytes;
 
 /// A smaller value is a size without its unit.
 const BYTES_MIN: u64 = 1 << 20;

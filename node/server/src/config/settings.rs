@@ -6,13 +6,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kelp_raft::{KnownFeatures, SyncMode};
+use kelp_admin::config::layers::Merged;
+use kelp_admin::config::members::MemberSettings;
+use kelp_admin::logs::LogFormat;
+use kelp_raft::SyncMode;
+use kelp_state::KnownFeatures;
 
-use super::layers::Merged;
-use super::members::MemberSettings;
 use super::memory;
 use crate::node::{RespOrder, RespOutage, TelemetryMode};
-use crate::observe::logs::LogFormat;
 use crate::security::tls::CertificateFiles;
 pub use backups::{BackupSettings, parse_backup_keep};
 pub use redis_ports::RedisSettings;

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{Member, NodeId, Raft};
+use kelp_raft::Raft;
+use kelp_state::{Member, NodeId};
 use kelp_wire::Status;
 
 use super::NodeOptions;

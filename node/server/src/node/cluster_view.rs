@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{
-    ClusterId, LogIndex, Member, NodeId, RaftStatus, Role, SnapshotTransfer, SyncMode,
-};
-use kelp_seams::{Clock, WallMillis};
-use kelp_wire::HeartbeatRole;
-
-use crate::access::Access;
-use crate::base::lock::lock;
-use crate::observe::status_report::{
+use kelp_admin::lock::lock;
+use kelp_admin::status_report::{
     FullStatus, ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
     ReportedSetup, ReportedTransfer, StatusReport,
 };
+use kelp_raft::{RaftStatus, Role, SnapshotTransfer, SyncMode};
+use kelp_seams::{Clock, WallMillis};
+use kelp_state::{ClusterId, LogIndex, Member, NodeId};
+use kelp_wire::HeartbeatRole;
+
+use crate::access::Access;
 use crate::peer::heartbeat::{Heartbeats, Lost, PeerLiveness};
 use crate::peer::{PeerBook, PeerHealth, PeerLinks};
 use crate::ports::connections::{ClusterView, Hints};

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use kelp_client::{Listener, Transport};
-use kelp_raft::{Boot, LogIndex, NodeId, PeerHandler, StateReader};
+use kelp_raft::PeerHandler;
 use kelp_seams::mutant;
+use kelp_state::{Boot, LogIndex, NodeId, StateReader};
 use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_storage::{OpenError, StorageError};
 
 use crate::peer::emptied_text;

@@ -9,8 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::{Boot, HandleError, NODE_KIND_FIRST, NodeId, PeerClass, PeerHandler, PeerRequest};
+use kelp_raft::{HandleError, NODE_KIND_FIRST, PeerClass, PeerHandler, PeerRequest};
 use kelp_seams::Clock;
+use kelp_state::{Boot, NodeId};
 
 use crate::access;
 use crate::ports::redis_port::{self, Registry};

@@ -5,7 +5,7 @@ mod links;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kelp_raft::LogIndex;
+use kelp_state::LogIndex;
 
 use crate::peer::PeerBook;
 use crate::ports::http::{ReadinessCheck, ReadinessSource};

@@ -13,7 +13,8 @@ pub(super) mod replica;
 
 use std::sync::Arc;
 
-use kelp_raft::{Boot, PeerBus, Raft};
+use kelp_raft::{PeerBus, Raft};
+use kelp_state::Boot;
 use kelp_storage::{Database, Seams};
 
 use super::NodeOptions;

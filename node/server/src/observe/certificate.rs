@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kelp_admin::certs::expiry::in_words;
 use tokio::time::timeout;
 
-use crate::security::certs::expiry::in_words;
 use crate::security::tls::TlsMaterial;
 
 /// Several checks fall into the last tenth of a short lifetime.

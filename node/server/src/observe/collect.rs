@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, RaftStatus, Role, SnapshotStatus};
+use kelp_raft::{RaftStatus, Role, SnapshotStatus};
 use kelp_seams::{Monotonic, WallMillis};
+use kelp_state::{LogIndex, NodeId};
 use kelp_wire::Status;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;

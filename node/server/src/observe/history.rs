@@ -17,9 +17,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
+use kelp_admin::status_report::FullStatus;
+
 use super::Observer;
-use super::status_report::FullStatus;
-use crate::base::lock::lock;
 use crate::replica::Replica;
 use events::{CONFIRMATION_MS, EventLog, Facts};
 use sampler::Reading;

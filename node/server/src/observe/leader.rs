@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{FormerLeader, NodeId, Raft, RaftStatus, Term, Timing};
+use kelp_raft::{FormerLeader, Raft, RaftStatus, Timing};
+use kelp_state::{NodeId, Term};
 use tokio::time::Instant;
 
 /// Poll interval. A silent leader causes no status change.

@@ -3,6 +3,7 @@ mod busy;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kelp_admin::logs;
 use kelp_wire::{Opcode, Status};
 
 use super::metrics::{ALL, Kind, PEERS_MAX};

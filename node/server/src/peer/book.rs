@@ -8,15 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use kelp_raft::{NodeId, PeerClass};
+use kelp_admin::lock::lock;
+use kelp_raft::PeerClass;
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 use kelp_wire::HeartbeatKeyId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::addresses::PeerAddresses;
 use super::dial::{Lookups, PeerStream};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
 use crate::security::tls::PeerTls;

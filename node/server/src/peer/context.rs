@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use kelp_client::Transport;
-use kelp_raft::{Boot, DatabaseId, NodeId, Ticks};
+use kelp_raft::Ticks;
 use kelp_seams::Rng;
+use kelp_state::{Boot, DatabaseId, NodeId};
 use tokio::sync::watch;
 
 use super::PeerLimits;

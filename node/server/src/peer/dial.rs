@@ -12,14 +12,14 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Transport};
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::TlsStream;
 
 use super::addresses::Candidate;
 use super::context::LinkContext;
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::security::tls::Sniffed;
 

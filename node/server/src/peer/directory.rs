@@ -5,7 +5,7 @@
 //! and check the other's against the replicated state. Any id is accepted until the node's
 //! announcement is applied here, about a second after it joins.
 
-use kelp_raft::{DatabaseId, NodeId, StateError, StateReader};
+use kelp_state::{DatabaseId, NodeId, StateError, StateReader};
 
 /// Looks up the data directory ids that the cluster has recorded.
 pub trait DirectoryBook: Send + Sync + 'static {

@@ -3,7 +3,8 @@
 //! Layouts are drawn in `docs/formats/peer.md`, part 1.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{Boot, ClusterId, DatabaseId, NodeId, PeerClass};
+use kelp_raft::PeerClass;
+use kelp_state::{Boot, ClusterId, DatabaseId, NodeId};
 
 /// Largest value of a frame's length field that every peer takes. The largest request is a log entry of one command (9
 /// MiB) or a WAL-sized batch of entries (16 MiB); one more MiB covers envelopes.
@@ -11,7 +12,7 @@ pub const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
 
 /// The same limit for requests. Only those with a command of feature version 12 need it, so an older
 /// peer gets none.
-pub(super) const LARGE_FRAME_BYTES_MAX: usize = kelp_raft::LARGE_COMMAND_BYTES_MAX + 1024 * 1024;
+pub(super) const LARGE_FRAME_BYTES_MAX: usize = kelp_state::LARGE_COMMAND_BYTES_MAX + 1024 * 1024;
 
 /// Largest handshake frame (hello, welcome or refusal), with space for future fields.
 pub(super) const GREETING_BYTES_MAX: usize = 1024;

@@ -18,12 +18,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_client::Transport;
 use kelp_raft::Ticks;
 use kelp_seams::Clock;
 use kelp_wire::{Datagram, DatagramOpcode, Telemetry};
-
-use crate::base::lock::lock;
 
 mod clock_skew;
 mod estimate;

@@ -23,7 +23,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::task::AtomicWaker;
-use kelp_raft::{BusError, NodeId, PeerClass, SendPermit};
+use kelp_admin::lock::lock;
+use kelp_raft::{BusError, PeerClass, SendPermit};
+use kelp_state::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout_at};
 
@@ -33,7 +35,6 @@ use super::dial::{Dial, PeerStream, TOO_LONG};
 use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcome, request_fits};
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
-use crate::base::lock::lock;
 use calls::Calls;
 
 /// Limits the output buffer, so that calls that are still queued can expire unsent.

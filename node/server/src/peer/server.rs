@@ -24,8 +24,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Listener};
-use kelp_raft::{NodeId, PeerClass, PeerHandler};
+use kelp_raft::{PeerClass, PeerHandler};
+use kelp_state::NodeId;
 use tokio::io::AsyncBufReadExt;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
@@ -37,7 +39,6 @@ use super::frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, VERSION, 
 use super::pipe::FramePipe;
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::base::wrong_port;
 use crate::security::tls::{FirstByte, sniff};

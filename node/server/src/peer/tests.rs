@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use kelp_admin::certs::{Authority, Bundle, node_name};
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, TokioTransport, Transport};
-use kelp_raft::{
-    Boot, BusError, ClusterId, DatabaseId, HandleError, NodeId, PeerBus, PeerClass, PeerHandler,
-    StateError,
-};
+use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, PeerHandler};
 use kelp_seams::{SeededRng, WallMillis};
+use kelp_state::{Boot, ClusterId, DatabaseId, NodeId, StateError};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio_rustls::client::TlsStream;
@@ -22,8 +22,6 @@ use super::{
     DirectoryBook, FrameKind, Hello, PeerHealth, PeerLimits, PeerLinks, PeerOptions, PeerServer,
     RefusalReason,
 };
-use crate::base::lock::lock;
-use crate::security::certs::{Authority, Bundle, node_name};
 use crate::security::tls::fixtures::{
     CLUSTER, START, authority, client_config, clock_at, node_bundle,
 };

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::REDIS_FEATURES;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::table::Flag;
+use kelp_state::REDIS_FEATURES;
 
 use crate::ports::connections::PortContext;
 use crate::replica::features::KNOWN_FEATURES;

@@ -13,9 +13,9 @@ mod tests;
 use std::fmt;
 
 use bytes::Bytes;
-use kelp_raft::StateError;
-use kelp_raft::shard::Target;
 use kelp_redis::{Error, Reply};
+use kelp_state::StateError;
+use kelp_state::shard::Target;
 use kelp_wire::Status;
 
 pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;

@@ -66,8 +66,8 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use kelp_client::BoxStream;
-use kelp_raft::{GroupId, NodeId, RELEASE_0_3_FEATURES};
 use kelp_seams::Monotonic;
+use kelp_state::{GroupId, NodeId, RELEASE_0_3_FEATURES};
 use kelp_storage::Database;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::status_report::{ReportedRole, StatusReport};
 use kelp_command::progress::{Measure, Progress};
-use kelp_raft::{LogIndex, Raft};
+use kelp_raft::Raft;
+use kelp_state::LogIndex;
 use tokio::time::sleep;
 
 use crate::base::task;
-use crate::observe::cluster_view::Answer;
-use crate::observe::status_report::{ReportedRole, StatusReport};
 
 /// The pause between two checks: often enough for a bar, and no load for the nodes.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(250);

@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use kelp_admin::certs::Identity;
+use kelp_admin::config::members::MemberSettings;
 use kelp_command::{Exit, Failure, files};
-use kelp_raft::{ClusterId, Member, NodeId, Timing};
+use kelp_raft::Timing;
 use kelp_seams::{Clock, ColdCollect};
+use kelp_state::{ClusterId, Member, NodeId};
 use kelp_storage::DatabaseOptions;
 
 use super::IDENTITY_FILE;
 use super::ports::port_tls;
 use crate::base::descriptors;
-use crate::config::{MemberSettings, NodeSettings, StartSettings};
+use crate::config::{NodeSettings, StartSettings};
 use crate::node::{NodeAddresses, NodeLimits, NodeOptions, database_options, resident_memory};
-use crate::security::certs::Identity;
 use crate::security::tls::{CertificateFiles, TlsMaterial};
 
 /// The ALPN protocols of the client port.

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use kelp_command::{Exit, Failure, files};
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use crate::node::Refusal;
 

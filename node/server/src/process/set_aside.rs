@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_command::files;
-use kelp_raft::{DatabaseId, Raft};
+use kelp_raft::Raft;
 use kelp_seams::Executor;
+use kelp_state::DatabaseId;
 use kelp_storage::{RealFs, Vfs as _};
 use tokio::time::sleep;
 

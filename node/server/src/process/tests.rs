@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kelp_admin::config::layers::Layers;
 use kelp_client::Transport;
 use kelp_command::files;
 use kelp_seams::WallMillis;
@@ -10,7 +11,6 @@ use kelp_storage::{Damage, DamageKind, OpenError, Quarantine};
 use super::options::{InitialPeers, initial_peers};
 use super::shutdown::{ORPHAN_GRACE, ShutdownCause};
 use super::*;
-use crate::config::Layers;
 use crate::node::StartError;
 use crate::security::tls::fixtures::CLUSTER;
 

@@ -12,11 +12,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::LogIndex;
+use kelp_admin::lock::lock;
 use kelp_seams::Monotonic;
+use kelp_state::LogIndex;
 
 use super::Replica;
-use crate::base::lock::lock;
 
 /// With this lag, the reads of Redis clients fail.
 const BEHIND_FROM: Duration = Duration::from_millis(2_500);

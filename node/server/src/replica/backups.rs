@@ -24,10 +24,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_admin::status_report::ReportedBackups;
 use kelp_backup::Repository;
-use kelp_raft::{ClusterId, NodeId, PeerBus, Revision};
+use kelp_raft::PeerBus;
 use kelp_seams::{Executor, Rng, WallMillis};
+use kelp_state::{ClusterId, NodeId, Revision};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -35,7 +37,6 @@ use super::Replica;
 use super::disk_space::DiskSpace;
 use super::epochs::term_as_leader;
 use super::leadership::LeaderLocation;
-use crate::base::lock::lock;
 
 pub(crate) use message::{BACKUPS, Start};
 

@@ -14,13 +14,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kelp_raft::{ACCESS_FEATURES, GroupId, NodeId, PeerBus, PeerClass, Raft};
+use kelp_admin::certs::pem;
+use kelp_raft::{PeerBus, PeerClass, Raft};
+use kelp_state::{ACCESS_FEATURES, GroupId, NodeId};
 use kelp_storage::Seams;
 use rustls::pki_types::CertificateDer;
 use tokio::time::{Instant, sleep};
 
 use super::Replica;
-use crate::security::certs::pem;
 use crate::security::tls::TlsMaterial;
 
 pub(crate) use message::{CERTIFICATES, Request, read_any};
@@ -150,7 +151,7 @@ impl Certificates {
     ) -> Result<T, String> {
         let own = Arc::clone(self);
         let job = kelp_seams::blocking(self.seams.executor.as_ref(), move || {
-            let _turn = crate::base::lock::lock(&own.files_turn);
+            let _turn = kelp_admin::lock::lock(&own.files_turn);
             work(&own)
         });
         job.await.map_err(explain)?

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::CountUpkeep;
 use kelp_seams::Executor;
+use kelp_state::CountUpkeep;
 
 use super::{Replica, maintenance};
 

@@ -12,7 +12,7 @@
 mod message;
 mod search;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use crate::peer::PeerLinks;
 

@@ -18,10 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{NodeId, RaftStatus, Term};
+use kelp_admin::lock::lock;
+use kelp_raft::RaftStatus;
 use kelp_seams::Monotonic;
+use kelp_state::{NodeId, Term};
 
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 
 pub(crate) use message::{DISK_SPACE, decode_request, encode_reply};

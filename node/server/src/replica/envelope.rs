@@ -3,8 +3,9 @@
 //! Format: docs/formats/peer.md, part 3.
 
 use bytes::Bytes;
-use kelp_raft::{EnvelopeError, GroupId, HandleError, PeerReply, PeerRequest};
+use kelp_raft::{EnvelopeError, HandleError, PeerReply, PeerRequest};
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 
 /// The envelope of one kind of message.
 #[derive(Clone, Copy)]

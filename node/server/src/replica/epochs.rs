@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{EPOCH_FEATURES, Operation, Role, Term};
+use kelp_raft::Role;
 use kelp_seams::Rng;
+use kelp_state::{EPOCH_FEATURES, Operation, Term};
 use tokio::time::sleep;
 
 use super::Replica;

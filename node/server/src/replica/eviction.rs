@@ -11,10 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_raft::{Term, WriteVolume};
+use kelp_raft::WriteVolume;
 use kelp_redis::eviction::{Candidates, Walk};
 use kelp_redis::{Direction, Reply, Settings};
 use kelp_seams::{Executor, Monotonic};
+use kelp_state::Term;
 
 use super::proposer::holds::Hold;
 use super::{Replica, maintenance};

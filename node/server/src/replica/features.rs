@@ -8,7 +8,7 @@ mod hold;
 mod message;
 mod raise;
 
-use kelp_raft::{KnownFeatures, MIGRATION_FEATURES, sstable_format};
+use kelp_state::{KnownFeatures, MIGRATION_FEATURES, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use hold::{UpgradeHold, supported_by_all};

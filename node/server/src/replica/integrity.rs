@@ -23,7 +23,8 @@ pub(crate) use pass::pass;
 
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, Raft};
+use kelp_raft::Raft;
+use kelp_state::LogIndex;
 
 /// Time to wait for the requested index. A follower learns of a commit within one heartbeat.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(500);
@@ -33,7 +34,7 @@ pub(crate) async fn own_hash(raft: &Raft, subject: Subject, index: LogIndex) -> 
     match subject {
         Subject::Chain => {
             let chain = raft.chain_hash_at(index, APPLY_TIME_MAX).await;
-            chain.map(kelp_raft::ChainHash::get)
+            chain.map(kelp_state::ChainHash::get)
         }
         Subject::Range => {
             let hashes = raft.range_hashes();

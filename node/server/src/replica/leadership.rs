@@ -6,11 +6,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Raft, RaftStatus, Role, Timing};
+use kelp_admin::lock::lock;
+use kelp_raft::{Raft, RaftStatus, Role, Timing};
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 use tokio::sync::watch;
-
-use crate::base::lock::lock;
 
 /// Election timeouts without a leader before writes are refused. A healthy cluster needs two.
 const LOST_AFTER_ELECTIONS: u32 = 3;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
-use kelp_raft::{Operation, StateError};
 use kelp_redis::{Reply, Request};
 use kelp_seams::{Executor, blocking};
+use kelp_state::access::Credential;
+use kelp_state::{Operation, StateError};
 use kelp_wire::RespVersion;
 
 use super::Replica;

@@ -31,15 +31,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::{
-    ApplyObserver, BatchNumber, Boot, LogIndex, NodeId, OwnSubBatch, StateView, SubBatchOutcome,
-    deferred_from,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::{ApplyObserver, OwnSubBatch};
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::{BatchNumber, Boot, LogIndex, NodeId, StateView, SubBatchOutcome, deferred_from};
 use tokio::sync::{Notify, watch};
 
 use crate::base::events::wait_until_set;
-use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
 use holds::{Holds, Payment};
 use outbox::{

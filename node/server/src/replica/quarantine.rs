@@ -18,8 +18,9 @@ mod pass_on;
 
 use std::sync::Arc;
 
-use kelp_raft::{Boot, GroupId, NodeId, PeerBus, Raft};
+use kelp_raft::{PeerBus, Raft};
 use kelp_seams::Clock;
+use kelp_state::{Boot, GroupId, NodeId};
 use kelp_storage::DamageKind;
 
 pub(crate) use alarms::Alarms;

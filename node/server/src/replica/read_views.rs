@@ -9,12 +9,13 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, Operation, ReadError, StampMillis, StateError, StateView};
+use kelp_admin::lock::lock;
+use kelp_raft::ReadError;
+use kelp_state::{LogIndex, Operation, StampMillis, StateError, StateView};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Replica;
 use super::proposer::outbox::WriteOutcome;
-use crate::base::lock::lock;
 
 /// The longest wait for the clock. It outlasts an election, and ends before the reply timer of the
 /// Redis port does.

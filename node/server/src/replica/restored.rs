@@ -19,18 +19,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{
-    EPOCH_FEATURES, GroupId, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerRequest, Raft,
-    SendPermit,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, PeerRequest, Raft, SendPermit};
 use kelp_seams::mutant;
+use kelp_state::{EPOCH_FEATURES, GroupId, NodeId};
 use kelp_storage::{Seams, Vfs};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::envelope::{Envelope, MessageError};
 use crate::base::events::wait_until_set;
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::peer::PeerLinks;
 

@@ -23,8 +23,9 @@ mod upkeep;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use kelp_raft::shard::Members;
-use kelp_raft::{GroupId, NodeId, PeerBus, Raft, Role};
+use kelp_raft::{PeerBus, Raft, Role};
+use kelp_state::shard::Members;
+use kelp_state::{GroupId, NodeId};
 use kelp_storage::Seams;
 use tokio::sync::Semaphore;
 

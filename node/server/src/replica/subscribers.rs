@@ -14,15 +14,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{NodeId, PeerBus, RELEASE_0_3_FEATURES};
+use kelp_admin::lock::lock;
+use kelp_raft::PeerBus;
 use kelp_redis::Reply;
 use kelp_redis::subscribers::{Listed, Tally, Topic, Update};
 use kelp_seams::Executor;
+use kelp_state::{NodeId, RELEASE_0_3_FEATURES};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::{Replica, features, maintenance};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 

@@ -10,13 +10,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hmac::{Hmac, KeyInit, Mac};
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::lock::lock;
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::{ClusterId, NodeId};
 use kelp_wire::{HEARTBEAT_MAC_BYTES, HeartbeatKeyId};
 use rustls::ConnectionCommon;
 use sha2::Sha256;
-
-use crate::base::lock::lock;
 
 /// The exporter label. Any other use of the connection needs a different one.
 const LABEL: &[u8] = b"EXPORTER-kelp-heartbeat-v1";

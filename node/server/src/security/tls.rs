@@ -15,16 +15,15 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_admin::certs::layout::DirectoryFiles;
+use kelp_admin::certs::{Bundle, CertificateSummary, CertsError};
+use kelp_admin::lock::lock;
 use kelp_seams::{Clock, WallMillis};
+use kelp_state::NodeId;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
 use tokio::sync::watch;
-
-use crate::base::lock::lock;
-use crate::security::certs::layout::DirectoryFiles;
-use crate::security::certs::{Bundle, CertificateSummary, CertsError};
 
 mod accepting;
 mod client_certificate;

@@ -11,13 +11,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, Member, NodeId};
+use kelp_admin::certs::{Authority, NodeRequest};
 use kelp_seams::{Clock, ManualClock, Monotonic, SeededRng, WallMillis};
+use kelp_state::{ClusterId, Member, NodeId};
 use kelp_storage::{MemFs, Seams};
 use tokio::time::Instant;
 
 use crate::node::{Node, NodeAddresses, NodeNetwork, NodeOptions};
-use crate::security::certs::{Authority, NodeRequest};
 use crate::security::tls::{TlsMaterial, default_provider};
 
 pub use executor::{LocalExecutor, Work};

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, LogIndex, LogRetention, Member,
-    NodeId, PeerBus, PeerClass, Raft, RaftOptions, RaftParts, RaftStatus, Role,
-    SNAPSHOT_BYTES_PER_SECOND, SnapshotStatus, SnapshotTransfer, Term, Timing,
+    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, LogRetention, PeerBus,
+    PeerClass, Raft, RaftOptions, RaftParts, RaftStatus, Role, SNAPSHOT_BYTES_PER_SECOND,
+    SnapshotStatus, SnapshotTransfer, Timing,
 };
+use kelp_state::{LogIndex, Member, NodeId, Term};
 use kelp_storage::{Database, Seams};
 
 use crate::node::GROUP;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use kelp_raft::Role;
-use kelp_server::administration::{AccessRequest, ShardRequest, SplitRequest};
-use kelp_server::members::{ChangeRequest, RequestedChange};
 use kelp_server::node::Node;
+use kelp_server::ports::services::administration::{AccessRequest, ShardRequest, SplitRequest};
+use kelp_server::ports::services::members::{ChangeRequest, RequestedChange};
 use kelp_server::testing::local::{CLIENT_PORT, HTTP_PORT, LocalCluster, address, member};
 use kelp_wire::{Request, Status};
 

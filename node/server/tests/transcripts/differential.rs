@@ -11,7 +11,7 @@ use kelp_redis::command::{Command, Property};
 use kelp_redis::route::Route;
 use kelp_redis::table::Flag;
 use kelp_seams::{Rng, SeededRng};
-use kelp_server::administration::{AccessRequest, ShardRequest};
+use kelp_server::ports::services::administration::{AccessRequest, ShardRequest};
 use kelp_server::testing::local::REDIS_PORT;
 
 use crate::cluster::{Cluster, TICK};

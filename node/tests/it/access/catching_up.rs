@@ -1,7 +1,7 @@
 //! What a member allows before it has the users of its cluster.
 
-use kelp_server::members::{ChangeRequest, RequestedChange};
-use kelp_server::status_report::StatusReport;
+use kelp_admin::status_report::StatusReport;
+use kelp_server::ports::services::members::{ChangeRequest, RequestedChange};
 use kelp_test_kit::http;
 
 use super::*;

@@ -1,9 +1,9 @@
 //! Changes of users, and their effect on logins and open connections.
 
 use bytes::Bytes;
-use kelp_raft::{EXACT_FEATURES, KnownFeatures};
-use kelp_server::administration::{AuditEntry, UserInfo};
-use kelp_server::features::FIRST_RELEASE_FEATURES;
+use kelp_server::ports::services::administration::{AuditEntry, UserInfo};
+use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
+use kelp_state::{EXACT_FEATURES, KnownFeatures};
 use kelp_wire::{Scan, ScanBound, Watch};
 
 use super::*;

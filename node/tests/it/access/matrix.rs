@@ -1,7 +1,9 @@
 //! Each operation for each kind of user, by password and by certificate.
 
 use bytes::BytesMut;
-use kelp_server::ports::administration::{ShardQuery, ShardRequest, SplitRequest, UsageQuery};
+use kelp_server::ports::services::administration::{
+    ShardQuery, ShardRequest, SplitRequest, UsageQuery,
+};
 use kelp_wire::{
     Condition, Expiry, Opcode, Operation, Operations, Scan, ScanBound, SessionAction, Transaction,
     Watch, WriteOptions,

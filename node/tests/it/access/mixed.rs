@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use kelp_client::Transport as _;
-use kelp_server::features::FIRST_RELEASE_FEATURES;
+use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;

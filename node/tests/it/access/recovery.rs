@@ -1,7 +1,7 @@
 //! Users and revocations after a restore and after the loss of a majority.
 
-use kelp_server::administration::{CertsInfo, CertsRequest};
-use kelp_server::backup::{TakeOptions, take};
+use kelp_server::ports::services::administration::{CertsInfo, CertsRequest};
+use kelp_server::ports::services::backup::{TakeOptions, take};
 
 use super::*;
 use crate::cluster::{ClusterOptions, eventually_async};

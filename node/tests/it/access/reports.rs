@@ -1,7 +1,7 @@
 //! The keys in the reports of the client port.
 
 use kelp_client::{Operation, Transaction};
-use kelp_server::reports::{ReportKind, ReportRequest};
+use kelp_server::observe::reports::{ReportKind, ReportRequest};
 use kelp_test_kit::redis_line;
 
 use super::*;

@@ -9,15 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_client::Transport as _;
-use kelp_raft::{
-    ClusterId, Deadline, GroupId, Member, NewCluster, NodeId, RestoreError, StampMillis, StateKey,
-    StateView, Survivor,
-};
+use kelp_raft::{NewCluster, RestoreError, Survivor};
 use kelp_redis::{Direction, layout};
 use kelp_seams::{SystemClock, ThreadExecutor};
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
 };
+use kelp_state::{ClusterId, Deadline, GroupId, Member, NodeId, StampMillis, StateKey, StateView};
 use kelp_storage::{BackupFolder, Database, Renewal, Seams, WriteBatch};
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;

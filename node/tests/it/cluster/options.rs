@@ -36,7 +36,7 @@ pub(crate) struct ClusterOptions {
     pub(crate) sentinel_port_count: u16,
     pub(crate) resp_outage: kelp_server::node::RespOutage,
     /// Overrides the feature versions that the nodes support.
-    pub(crate) features: Option<kelp_raft::KnownFeatures>,
+    pub(crate) features: Option<kelp_state::KnownFeatures>,
     /// A snapshot is sent so slowly that its receiver never catches up.
     pub(crate) stalls_snapshots: bool,
     /// Overrides the 10 s in which a client must complete a frame or a login.

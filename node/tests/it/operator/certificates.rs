@@ -1,6 +1,6 @@
 //! Certificates of a day, renewals that lose a name, and joined CAs.
 
-use kelp_server::certs::describe;
+use kelp_admin::certs::describe;
 use rustix::process::Signal;
 
 use super::*;

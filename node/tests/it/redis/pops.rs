@@ -1,6 +1,6 @@
 //! A popped element reaches its client or stays in the store.
 
-use kelp_raft::LogIndex;
+use kelp_state::LogIndex;
 
 use super::*;
 

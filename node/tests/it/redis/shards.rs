@@ -5,9 +5,9 @@
 mod relay;
 
 use kelp_client::Status;
-use kelp_raft::{KnownFeatures, SLOT_RULE_FEATURES};
 use kelp_server::node::RespOutage;
-use kelp_server::ports::administration::{AccessRequest, SplitRequest};
+use kelp_server::ports::services::administration::{AccessRequest, SplitRequest};
+use kelp_state::{KnownFeatures, SLOT_RULE_FEATURES};
 
 use super::*;
 use crate::cluster::{assert_has, assert_refused, long_timeout};

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use kelp_client::{ClientError, Operation, Outcome, ScanOptions, Transaction, WatchOptions};
-use kelp_raft::SIZES_FEATURES;
+use kelp_state::SIZES_FEATURES;
 use kelp_wire::{
     FEATURE_LARGE_VALUES, Hello, LARGE_VALUE_BYTES_MAX, Request, Revision, Scan, ScanEntries,
     Status, VALUE_BYTES_MAX, Watch,

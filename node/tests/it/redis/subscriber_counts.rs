@@ -1,6 +1,6 @@
 //! The subscribers that PUBLISH counts in a script, while clients and nodes come and go.
 
-use kelp_server::backup::{TakeOptions, take};
+use kelp_server::ports::services::backup::{TakeOptions, take};
 
 use super::*;
 

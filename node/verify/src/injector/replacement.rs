@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use kelp_history::Mark;
-use kelp_server::ports::members::RequestedChange;
+use kelp_server::ports::services::members::RequestedChange;
 use kelp_workloads::{Bulk, Random};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_history::Mark;
-use kelp_server::base::lock::lock;
 use kelp_workloads::Random;
 use tokio::time::timeout;
 

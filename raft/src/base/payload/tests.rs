@@ -1,8 +1,7 @@
 use std::collections::BTreeSet;
 
-use kelp_state::internal::{MEMBERSHIP_V1, MEMBERSHIP_V2};
 use kelp_state::testing::golden;
-use kelp_state::{NodeId, StampMillis};
+use kelp_state::{MEMBERSHIP_V1, MEMBERSHIP_V2, NodeId, StampMillis};
 
 use proptest::prelude::*;
 

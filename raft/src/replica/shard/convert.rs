@@ -5,9 +5,10 @@
 use std::sync::Arc;
 
 use kelp_seams::mutant;
-use kelp_state::internal::MembershipPayload;
 use kelp_state::shard::Split;
-use kelp_state::{GroupId, Member, MembershipRecord, MetaKey, NodeId, StateError, StateView};
+use kelp_state::{
+    GroupId, Member, MembershipPayload, MembershipRecord, MetaKey, NodeId, StateError, StateView,
+};
 use kelp_storage::{Keyspace, Log, WriteBatch};
 use tokio::sync::Notify;
 

@@ -1,10 +1,9 @@
 //! The start of a new node whose state ends with `suspend`. Node 1 is the parent.
 
 use kelp_seams::SteppedExecutor;
-use kelp_state::internal::MembershipPayload;
 use kelp_state::shard::{FIRST_SHARD, Suspension};
 use kelp_state::testing::position;
-use kelp_state::{AppliedRecord, GroupId, MembershipRecord, MetaKey};
+use kelp_state::{AppliedRecord, GroupId, MembershipPayload, MembershipRecord, MetaKey};
 use kelp_storage::{Log, LogEntry, LogNumber, LogPosition, WriteBatch};
 
 use super::start::empty_parts;

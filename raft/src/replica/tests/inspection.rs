@@ -114,7 +114,7 @@ async fn an_archive_gets_at_least_one_entry_or_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn an_archive_breaks_off_at_a_raise_of_the_revisions_and_continues_after_it() {
-    let (mut options, version) = (ClusterOptions::new(1), crate::MIGRATION_FEATURES);
+    let (mut options, version) = (ClusterOptions::new(1), kelp_state::MIGRATION_FEATURES);
     options.features.newest = version;
     let mut cluster = Cluster::settled(options).await;
     let raft = cluster.raft(FIRST).clone();
@@ -126,7 +126,7 @@ async fn an_archive_breaks_off_at_a_raise_of_the_revisions_and_continues_after_i
         before.push(revision());
     }
     // It is only one entry ahead, and keeps the revisions aligned.
-    let base = crate::Revision::new(revision().get() + 1 + ENTRY_REVISIONS);
+    let base = kelp_state::Revision::new(revision().get() + 1 + ENTRY_REVISIONS);
     let raise = cluster.sub_batch(&[Operation::RaiseRevisionBase { base }]);
     cluster.submit(&raise).await;
     let after = revision();

@@ -183,7 +183,7 @@ async fn members_are_checked_before_they_are_written() {
         voter,
         ..Member::default()
     };
-    let long = "n".repeat(kelp_state::internal::STRING_BYTES_MAX + 1);
+    let long = "n".repeat(kelp_state::STRING_BYTES_MAX + 1);
     for members in [
         BTreeMap::from([(FIRST, member("one", false))]),
         BTreeMap::from([(FIRST, member(&long, true))]),

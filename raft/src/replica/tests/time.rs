@@ -1,8 +1,7 @@
 //! TTL accuracy across wall clock changes, leader changes and restarts.
 
-use kelp_state::internal::DATES;
 use kelp_state::testing::id;
-use kelp_state::{CLOCK_FEATURES, Deadline, Expiry, KnownFeatures};
+use kelp_state::{CLOCK_FEATURES, DATES, Deadline, Expiry, KnownFeatures};
 
 use super::*;
 use crate::base::timing::Timing;

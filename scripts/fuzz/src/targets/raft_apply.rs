@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use kelp_raft::{ApplyError, EntryApplier, EntryOutcome};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::{ApplyError, EntryApplier, EntryOutcome};
 use kelp_storage::{
     Database, DatabaseOptions, EntryTerm, IndexedBatch, Keyspace, LogIndex, LogPosition, MemFs,
     Seams,

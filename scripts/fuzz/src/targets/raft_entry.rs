@@ -1,8 +1,8 @@
 //! Entries of the log, with the sub-batches, commands and operations in them.
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::access::Credential;
-use kelp_raft::{Command, CommandRef, Entry, Operation, SubBatch};
+use kelp_state::access::Credential;
+use kelp_state::{Command, CommandRef, Entry, Operation, SubBatch};
 
 pub(super) fn run(bytes: &[u8]) {
     let input = Bytes::copy_from_slice(bytes);

@@ -1,7 +1,7 @@
 //! Outcomes of entries and sub-batches, and lists of replies.
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{EntryOutcome, SubBatchOutcome, decode_replies, encode_replies};
+use kelp_state::{EntryOutcome, SubBatchOutcome, decode_replies, encode_replies};
 
 pub(super) fn run(bytes: &[u8]) {
     let input = Bytes::copy_from_slice(bytes);

@@ -3,15 +3,16 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use kelp_raft::{
-    AppliedRecord, ChainRecord, Limits, MembershipRecord, NodeProgress, Record, StateKey, fuzzing,
+use kelp_state::fuzzing::state_records;
+use kelp_state::{
+    AppliedRecord, ChainRecord, Limits, MembershipRecord, NodeProgress, Record, StateKey,
 };
 
 /// The memory of an empty access table, which has the built-in users.
 static TABLE_BYTES: LazyLock<usize> = LazyLock::new(|| {
     // The first call also builds the process's table of Redis commands.
-    fuzzing::state_records(&[]);
-    let used = allocation_counter::measure(|| fuzzing::state_records(&[]));
+    state_records(&[]);
+    let used = allocation_counter::measure(|| state_records(&[]));
     usize::try_from(used.bytes_max).expect("it is small")
 });
 
@@ -19,7 +20,7 @@ pub(super) fn run(bytes: &[u8]) {
     for part in crate::parts(bytes) {
         let part = Bytes::copy_from_slice(part);
         crate::bounded(&part, || check(&part));
-        crate::bounded_beyond(*TABLE_BYTES, &part, || fuzzing::state_records(&part));
+        crate::bounded_beyond(*TABLE_BYTES, &part, || state_records(&part));
     }
 }
 

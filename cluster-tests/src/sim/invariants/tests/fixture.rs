@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kelp_raft::{
-    ChainHash, EntrySource, InspectedEntry, InspectedMembership, InspectedPayload, InspectedVote,
-    Inspection, LogIndex, NodeId, Role, StampMillis, Term,
+    EntrySource, InspectedEntry, InspectedMembership, InspectedPayload, InspectedVote, Inspection,
+    Role,
 };
 use kelp_seams::Monotonic;
+use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
 use kelp_storage::{EntryTerm, LogPosition};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::super::datagram::OVERTAKEN;
 use super::super::message::Stray;

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{NodeId, PeerClass};
+use kelp_raft::PeerClass;
+use kelp_state::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::mesh::{DEADLINE, bus, serve};

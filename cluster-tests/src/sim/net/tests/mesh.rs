@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::{BusError, HandleError, NodeId, PeerBus, PeerClass, PeerHandler, SendPermit};
+use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
+use kelp_state::NodeId;
 
 use super::{World, node, storm};
 use crate::sim::{Cut, Death, Host};

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{World, address, node, storm};

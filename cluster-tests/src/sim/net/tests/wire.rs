@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{Boot, BusError, DatabaseId, NodeId, PeerBus, PeerClass, StateError};
+use kelp_raft::{BusError, PeerBus, PeerClass};
 use kelp_seams::{ManualClock, SeededRng, WallMillis};
 use kelp_server::peer::{
     DirectoryBook, PeerLimits, PeerLinks, PeerOptions, PeerServer, RefusalReason,
 };
-use kelp_server::tls::PeerTls;
+use kelp_server::security::tls::PeerTls;
+use kelp_state::{Boot, DatabaseId, NodeId, StateError};
 
 use super::mesh::{DEADLINE, Echo, Seen, number};
 use super::{World, address, node, storm};

@@ -1,8 +1,8 @@
-use kelp_raft::{Command, LogIndex, StampMillis, Term};
+use kelp_history::{Anomaly, ProcessId, Reply, Seen};
 use kelp_seams::Monotonic;
+use kelp_state::{Command, LogIndex, StampMillis, Term};
 
 use super::*;
-use crate::history::{self, Anomaly, ProcessId, Reply, Seen};
 use crate::sim::shards::groups::ALL_SLOTS;
 use crate::sim::shards::repeats::entry_of;
 
@@ -29,7 +29,7 @@ fn command(word: &str) -> Command {
 /// Checks one acknowledged increment against a log with an entry for each word.
 fn anomaly(words: &str) -> Option<Anomaly> {
     let (history, now) = (History::new(), Monotonic::default());
-    let operation = history::Operation::Increment { key: KEY, delta: 5 };
+    let operation = kelp_history::Operation::Increment { key: KEY, delta: 5 };
     let call = history.invoke(now, ProcessId::new(1), None, operation);
     history.ok(call, now, Reply::new(Seen::Number(5)));
     let log = words.split(' ').zip(1_u16..).map(|(word, at)| LoggedEntry {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use kelp_raft::{CommandOpcode, CommandRef, LogIndex, NodeId, SubBatch};
+use kelp_state::{CommandOpcode, CommandRef, LogIndex, NodeId, SubBatch};
 
 use super::super::faults;
 use super::super::router::{Answer, Unserved};

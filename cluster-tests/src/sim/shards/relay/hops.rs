@@ -1,6 +1,6 @@
 //! Numbered writes that a split sends on to a third shard.
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::super::router::{Answer, Unserved};
 use super::super::scripts::{SECOND, await_suspension};

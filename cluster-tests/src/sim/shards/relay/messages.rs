@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_workloads::{RedisConnection, Target};
 use tokio::time::{Instant, timeout};
 

@@ -2,9 +2,9 @@
 
 use comfy_table::{Table, presets};
 use futures_util::future::join_all;
+use kelp_admin::cluster_view::{Answer, ClusterView, states};
+use kelp_admin::status_report::StatusReport;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_server::observe::cluster_view::{Answer, ClusterView, states};
-use kelp_server::observe::status_report::StatusReport;
 use serde::Serialize;
 use serde_json::json;
 

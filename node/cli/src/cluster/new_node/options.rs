@@ -4,11 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use kelp_admin::config::members::host_of;
+use kelp_admin::config::options::{OptionSpec, Shape};
 use kelp_command::words::for_shell;
-use kelp_server::config::OptionSpec;
-use kelp_server::config::members::host_of;
-use kelp_server::config::options::Shape;
-use kelp_server::ports::administration::ShardNode;
+use kelp_server::ports::services::administration::ShardNode;
 
 use super::{listen_address, shares_machine};
 

@@ -1,4 +1,4 @@
-use kelp_server::config::MemberSettings;
+use kelp_admin::config::members::MemberSettings;
 
 use super::*;
 

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kelp_admin::config::quantity::parse_duration;
 use kelp_command::interruption::Interruption;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_server::config::quantity::parse_duration;
-use kelp_server::ports::administration::{
+use kelp_server::ports::services::administration::{
     AffectedClients, CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
 };
 use serde::Serialize;

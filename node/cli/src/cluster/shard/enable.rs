@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kelp_command::Failure;
-use kelp_server::ports::administration::ShardRequest;
+use kelp_server::ports::services::administration::ShardRequest;
 
 use super::ask;
 use crate::base::connection::Target;

@@ -1,7 +1,7 @@
 //! The text of `kelp shard list`.
 
 use indicatif::HumanBytes;
-use kelp_server::ports::administration::{ReportedShard, ReportedSplit, ShardNode};
+use kelp_server::ports::services::administration::{ReportedShard, ReportedSplit, ShardNode};
 
 use crate::base::output::{printable, table};
 

@@ -1,7 +1,7 @@
 //! What a split would move, and whether that is worth it.
 
 use kelp_command::Failure;
-use kelp_server::ports::administration::{ShardSlots, SlotRange};
+use kelp_server::ports::services::administration::{ShardSlots, SlotRange};
 use serde::Serialize;
 
 use super::slots::{footnotes, measure, range_table};

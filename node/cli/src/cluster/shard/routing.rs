@@ -7,11 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::status_report::StatusReport;
 use kelp_command::{Failure, terminal};
-use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::reports::ReportKind;
-use kelp_server::observe::status_report::StatusReport;
-use kelp_server::ports::administration::{
+use kelp_server::ports::services::administration::{
     AccessRequest, ReportedShard, ShardNode, ShardsReport, SplitRequest,
 };
 use tokio::time::timeout;

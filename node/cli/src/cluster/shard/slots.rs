@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::HumanBytes;
+use kelp_admin::config::quantity::parse_duration;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::config::quantity::parse_duration;
-use kelp_server::ports::administration::{
+use kelp_server::ports::services::administration::{
     ShardQuery, ShardSlots, SlotRange, SlotSummary, SlotUsage,
 };
 use serde::Serialize;

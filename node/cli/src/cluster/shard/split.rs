@@ -6,10 +6,10 @@ use clap::Args;
 use indicatif::{HumanBytes, HumanDuration};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::administration::{
+use kelp_server::ports::services::administration::{
     ReportedShard, ReportedSplit, ShardNode, ShardQuery, ShardsReport, SplitRequest,
 };
-use kelp_server::ports::members::RequestedMember;
+use kelp_server::ports::services::members::RequestedMember;
 use serde::Serialize;
 use tokio::time::sleep;
 

@@ -1,8 +1,8 @@
 //! `kelp status` of several shards. The cluster is as healthy as its worst shard.
 
 use futures_util::future::join_all;
+use kelp_admin::cluster_view::{ClusterView, Health, states};
 use kelp_command::Exit;
-use kelp_server::observe::cluster_view::{ClusterView, Health, states};
 use serde::Serialize;
 
 use super::routing::Routing;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_command::Failure;
-use kelp_raft::Position;
-use kelp_server::ports::administration::{AccessRequest, Related};
+use kelp_server::ports::services::administration::{AccessRequest, Related};
+use kelp_state::Position;
 
 use crate::access::request::call_once;
 use crate::base::connection::Target;

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use futures_util::future::{Either, join_all, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::status_report::{FullStatus, ReportedMember, StatusReport};
 use kelp_client::{ClientError, RequestOptions};
 use kelp_command::failure::unreached_hint;
 use kelp_command::refusal::is_denial;
 use kelp_command::{Exit, Failure};
-use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::reports::{ReportKind, ReportRequest};
-use kelp_server::observe::status_report::{FullStatus, ReportedMember, StatusReport};
-use kelp_server::ports::administration::ShardNode;
+use kelp_server::ports::services::administration::ShardNode;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::base::connection::Target;

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use kelp_admin::certs;
+use kelp_admin::certs::expiry::Expiry;
+use kelp_admin::certs::layout::{certificate_in, replace_pair};
+use kelp_admin::certs::{Authority, LEAF_LIFETIME, NodeRequest};
 use kelp_command::files;
-use kelp_raft::NodeId;
 use kelp_seams::{Clock, Rng, SystemClock};
-use kelp_server::security::certs;
-use kelp_server::security::certs::expiry::Expiry;
-use kelp_server::security::certs::layout::{certificate_in, replace_pair};
-use kelp_server::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
+use kelp_state::NodeId;
 
 use crate::dev::cluster_file::ClusterFile;
 use crate::dev::layout::Layout;

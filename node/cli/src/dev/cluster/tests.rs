@@ -1,8 +1,8 @@
 //! A new directory becomes a complete cluster, and an existing one is taken as it is.
 
+use kelp_admin::certs::layout::certificate_in;
+use kelp_admin::certs::{LEAF_LIFETIME, describe};
 use kelp_seams::{Clock, ManualClock, SystemClock};
-use kelp_server::security::certs::layout::certificate_in;
-use kelp_server::security::certs::{LEAF_LIFETIME, describe};
 
 use super::*;
 

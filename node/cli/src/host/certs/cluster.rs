@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use kelp_admin::certs::{CertificateSummary, pem, read_public, summarize_der};
 use kelp_command::{Exit, Failure, files, terminal};
-use kelp_server::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
-use kelp_server::security::certs::{CertificateSummary, pem, read_public, summarize_der};
+use kelp_server::ports::services::administration::{AccessRequest, CertsInfo, CertsRequest};
 use rustls::pki_types::CertificateDer;
 
 use super::listing;

@@ -1,7 +1,7 @@
 //! The tables of the CAs, the certificates of the members and the revocations.
 
 use comfy_table::{Table, presets};
-use kelp_server::ports::administration::CertsInfo;
+use kelp_server::ports::services::administration::CertsInfo;
 use x509_parser::time::ASN1Time;
 
 pub(super) fn tables(info: &CertsInfo) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kelp_server::config::Layers;
+use kelp_admin::config::layers::Layers;
 
 use super::*;
 

@@ -11,11 +11,11 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::header::HOST;
 use axum::http::{Request, StatusCode};
+use kelp_admin::certs::Identity;
 use kelp_client::{BoxStream, TokioTransport, Transport};
 use kelp_command::{Exit, Failure};
 use kelp_seams::SystemClock;
 use kelp_server::config::NodeSettings;
-use kelp_server::security::certs::Identity;
 use kelp_server::security::tls::{OwnTls, TlsMaterial};
 use tokio::time::timeout;
 

@@ -1,10 +1,10 @@
 //! `kelp kube found`: signals the nodes once none of them has a log, and ends when one has.
 
 use futures_util::future::join_all;
+use kelp_admin::config::members::MemberSettings;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_raft::NodeId;
-use kelp_server::config::MemberSettings;
 use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE, WaitingNode};
+use kelp_state::NodeId;
 use tokio::time::Instant;
 
 use super::{Pod, RETRY_PAUSE, Waiting};

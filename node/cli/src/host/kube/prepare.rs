@@ -8,15 +8,15 @@ use std::path::PathBuf;
 
 use clap::Args;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kelp_admin::config::members::MemberSettings;
 use kelp_backup::Goal;
 use kelp_command::interruption::BlockingPool;
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
-use kelp_raft::NodeId;
-use kelp_server::config::MemberSettings;
-use kelp_server::ports::administration::{AccessRequest, NodeStanding, Related};
-use kelp_server::ports::members::{RequestedChange, RequestedMember};
+use kelp_server::ports::services::administration::{AccessRequest, NodeStanding, Related};
+use kelp_server::ports::services::members::{RequestedChange, RequestedMember};
 use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE};
 use kelp_server::process::{origin, removal};
+use kelp_state::NodeId;
 
 use super::shards::Stage;
 use super::volume::{self, Identity};

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_server::ports::administration::{ReportedShard, ShardRequest, SplitRequest};
-use kelp_server::ports::members::RequestedMember;
+use kelp_server::ports::services::administration::{ReportedShard, ShardRequest, SplitRequest};
+use kelp_server::ports::services::members::RequestedMember;
 
 use super::{NodeArgs, Pod, Waiting};
 use crate::cluster::member::parse_member;

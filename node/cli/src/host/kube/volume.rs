@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kelp_command::{Exit, Failure, files, terminal};
-use kelp_raft::{Boot, DatabaseId, NodeId, Position, Term, committed_position, vote_for_leader};
+use kelp_raft::{committed_position, vote_for_leader};
 use kelp_seams::SystemClock;
 use kelp_server::node::GROUP;
-use kelp_server::ports::administration::NodeStanding;
+use kelp_server::ports::services::administration::NodeStanding;
 use kelp_server::process::set_aside::SetAside;
 use kelp_server::process::{IDENTITY_FILE, removal, seams};
 use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_state::{Boot, DatabaseId, NodeId, Position, Term};
 use kelp_storage::{Database, DatabaseOptions, Inspection, RealFs, Renewal};
 
 use crate::host::restore::directory::{UNFINISHED, move_into_place};

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kelp_command::{Exit, Failure};
-use kelp_raft::{Boot, ClusterId, DatabaseId, NodeId, owner_of};
+use kelp_raft::owner_of;
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::process::{IDENTITY_FILE, seams};
+use kelp_state::{Boot, ClusterId, DatabaseId, NodeId};
 use kelp_storage::{OpenError, Renewal};
 
 /// A directory that is about to be reset, and its owner. It stays locked meanwhile.

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kelp_command::{Environment, Exit, Failure, files};
-use kelp_raft::{ClusterId, Member, NewCluster, NodeId, Restoration, RestoreError, Revision};
+use kelp_raft::{NewCluster, Restoration, RestoreError};
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, identity};
 use kelp_server::replica::restored;
+use kelp_state::{ClusterId, Member, NodeId, Revision};
 use kelp_storage::{RealFs, Vfs};
 
 use super::RestoreArgs;

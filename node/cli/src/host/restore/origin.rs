@@ -6,14 +6,12 @@ use std::sync::Arc;
 use kelp_backup::{Destination, Goal, Repository, RestorePlan};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, terminal};
-use kelp_raft::{
-    ClusterId, GroupId, Member, NewCluster, NodeId, Restoration, RestoreAs, RestoreError, Revision,
-    Until,
-};
+use kelp_raft::{NewCluster, Restoration, RestoreAs, RestoreError, Until};
 use kelp_seams::SystemClock;
 use kelp_server::node::GROUP;
 use kelp_server::process::seams;
 use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_state::{ClusterId, GroupId, Member, NodeId, Revision};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions};
 
 use super::directory::Restored;

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use kelp_command::{Failure, files};
-use kelp_raft::{GroupId, RestoreAs, Revision};
+use kelp_raft::RestoreAs;
+use kelp_state::{GroupId, Revision};
 use kelp_storage::RealFs;
 
 use super::directory::{UNFINISHED, check_empty};

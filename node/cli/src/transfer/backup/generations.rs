@@ -151,7 +151,7 @@ impl Restorable {
 
     pub(super) fn text(&self) -> String {
         let point = |revision, time_ms| Point {
-            revision: kelp_raft::Revision::new(revision),
+            revision: kelp_state::Revision::new(revision),
             time_ms,
         };
         let (from, to) = (

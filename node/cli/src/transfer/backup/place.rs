@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use kelp_backup::{Repository, Target, is_shard_folder, shard_path};
 use kelp_command::{Environment, Failure};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, StateError, StateView};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, StateError, StateView};
 use kelp_storage::{BackupFolder, RealFs};
 
 use super::generations::{self, Listed};

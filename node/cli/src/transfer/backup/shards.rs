@@ -4,8 +4,8 @@ use std::path::Path;
 
 use kelp_client::ClientError;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_raft::{GroupId, Revision};
-use kelp_server::ports::backup::{ExpectedShard, RemoteCopy, TakeError, Wanted};
+use kelp_server::ports::services::backup::{ExpectedShard, RemoteCopy, TakeError, Wanted};
+use kelp_state::{GroupId, Revision};
 use serde_json::json;
 
 use super::generations::Listed;

@@ -6,7 +6,9 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use kelp_client::{Client, ClientError};
 use kelp_command::{Exit, Failure, refusal};
 use kelp_redis::rdb::{Dialect, RdbPiece, Selection};
-use kelp_server::ports::backup::{ExpectedShard, ExportRequest, RemoteExport, TakeError, Wanted};
+use kelp_server::ports::services::backup::{
+    ExpectedShard, ExportRequest, RemoteExport, TakeError, Wanted,
+};
 use kelp_transfer::export::{PinnedShard, Source};
 use tokio::time::{Instant, sleep};
 

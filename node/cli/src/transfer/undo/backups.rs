@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use kelp_backup::{Goal, Point};
 use kelp_command::{Failure, block_on, terminal};
-use kelp_raft::{ClusterId, GroupId, Until};
+use kelp_raft::Until;
 use kelp_seams::{Clock, SystemClock};
+use kelp_state::{ClusterId, GroupId};
 use kelp_storage::Backup;
 
 use crate::host::restore::origin::Origin;

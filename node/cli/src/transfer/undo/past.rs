@@ -8,11 +8,12 @@ use std::path::Path;
 use bytes::{Buf as _, Bytes};
 use kelp_backup::time_text;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, RestoreAs, StateReader, StateView};
+use kelp_raft::RestoreAs;
 use kelp_redis::rdb::{Dialect, RdbOptions, RdbPiece, RdbWriter, Selection};
 use kelp_redis::shard::Served;
 use kelp_server::node::GROUP;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, StateReader, StateView};
 use kelp_storage::Database;
 
 use crate::host::restore::origin::{self, Origin};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use kelp_server::observe::cluster_view::Answer;
+use kelp_admin::cluster_view::Answer;
+use kelp_admin::status_report::{FullStatus, ReportedMember};
 use kelp_server::observe::history::{
     DiskFigures, EVENT_COUNT_MAX, Event, RecentReport, SampleRing,
 };
-use kelp_server::observe::status_report::{FullStatus, ReportedMember};
 
 /// Consecutive questions and answers overlap by this many seconds: the newest sample of a member
 /// may not exist yet, an event may be backdated, and clocks differ a little.

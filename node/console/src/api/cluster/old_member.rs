@@ -4,10 +4,10 @@
 
 use std::error::Error;
 
+use kelp_admin::status_report::ReportedMember;
 use kelp_client::{Connection, ConnectionOptions};
-use kelp_raft::NodeId;
-use kelp_server::observe::status_report::ReportedMember;
 use kelp_server::security::tls::node_tls;
+use kelp_state::NodeId;
 use kelp_wire::Request;
 use tokio::time::Instant;
 

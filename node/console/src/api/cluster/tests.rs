@@ -1,8 +1,8 @@
 //! The golden report and answer, and how answers of several rounds are joined.
 
+use kelp_admin::status_report::FullStatus;
+use kelp_admin::testing::up;
 use kelp_server::observe::history::RecentReport;
-use kelp_server::observe::status_report::FullStatus;
-use kelp_server::testing::up;
 use serde_json::{Value, json};
 
 use super::*;

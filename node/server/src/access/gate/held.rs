@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::access::{Credential, UserId};
+use kelp_state::access::{Credential, UserId};
 
 use super::AccessGate;
 

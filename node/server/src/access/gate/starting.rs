@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::access::{Credential, UserId};
 use kelp_redis::acl::{MissingRight, Rights};
+use kelp_state::access::{Credential, UserId};
 use tokio::time::Instant;
 
 use super::{AccessGate, RightsCheck, Verdict, WaitResult};

@@ -2,8 +2,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::access::Password;
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::access::Password;
 
 use super::*;
 

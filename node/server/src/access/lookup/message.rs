@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::access::{AccessTable, Credential, User};
-use kelp_raft::{GroupId, HandleError, NODE_KIND_FIRST};
+use kelp_raft::{HandleError, NODE_KIND_FIRST};
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
+use kelp_state::access::{AccessTable, Credential, User};
 
 use crate::replica::envelope::Envelope;
 
@@ -80,7 +81,7 @@ pub(crate) fn read_any_lookup(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use kelp_raft::PeerRequest;
-    use kelp_raft::access::UserId;
+    use kelp_state::access::UserId;
     use proptest::prelude::*;
 
     use super::*;

@@ -1,6 +1,6 @@
 //! Reads the highest feature version that a node offers to its cluster.
 
-use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
+use kelp_state::{ACCESS_FEATURES, KnownFeatures};
 
 use super::ValueReader;
 use crate::replica::features::{FIRST_RELEASE_FEATURES, KNOWN_FEATURES};

@@ -1,6 +1,7 @@
 //! Good text becomes typed values; bad text becomes a complete list of problems.
 
-use super::super::layers::Layers;
+use kelp_admin::config::layers::Layers;
+
 use super::*;
 
 const BASE: [(&str, &str); 2] = [("dir", "/data"), ("certs", "/certs")];

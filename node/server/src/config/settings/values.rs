@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use kelp_admin::config::layers::{Merged, Origin};
+use kelp_admin::config::members;
+use kelp_admin::config::members::MemberSettings;
+use kelp_admin::config::quantity::{parse_bytes, parse_duration};
+use kelp_admin::logs;
+
 use super::Problem;
-use crate::config::layers::{Merged, Origin};
-use crate::config::members::{self, MemberSettings};
-use crate::config::quantity::{parse_bytes, parse_duration};
-use crate::observe::logs;
 
 /// The shortest scrub interval: below it, a node would do little else.
 const SCRUB_INTERVAL_MIN: Duration = Duration::from_secs(1);

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{
-    GroupId, HandleError, NODE_KIND_FIRST, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit,
-};
+use kelp_raft::{HandleError, NODE_KIND_FIRST, PeerHandler, PeerRequest, Raft, Role, SendPermit};
 use kelp_seams::Clock;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId};
 use tokio::time::sleep;
 
 use super::{PendingReply, ready};

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use futures_util::future::join_all;
-use kelp_raft::{BatchNumber, Boot, GroupId, Raft, SubBatch, SubBatchId, Timing};
+use kelp_raft::{Raft, Timing};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor, WallMillis};
+use kelp_state::{BatchNumber, Boot, GroupId, SubBatch, SubBatchId};
 use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarantine, Seams};
 
 use super::*;

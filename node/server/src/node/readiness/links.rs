@@ -4,7 +4,8 @@
 //! to forward a write. Links to other members do not count, so one dead member makes no other
 //! node unready.
 
-use kelp_raft::{NodeId, RaftStatus};
+use kelp_raft::RaftStatus;
+use kelp_state::NodeId;
 
 use crate::ports::http::ReadinessCheck;
 use crate::replica::leadership::LeaderLocation;

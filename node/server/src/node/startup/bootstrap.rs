@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, PeerBus, PeerClass, Raft, RaftError};
+use kelp_raft::{PeerBus, PeerClass, Raft, RaftError};
+use kelp_state::NodeId;
 
 use crate::base::task;
 use crate::node::{GROUP, NodeOptions, StartError};

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use kelp_admin::certs::expiry::Expiry;
+
 use crate::observe::metrics;
 use crate::observe::samples::{Samples, flag, number};
-use crate::security::certs::expiry::Expiry;
 use crate::security::tls::{Issuer, TlsMaterial};
 
 pub(super) fn samples(material: Option<&TlsMaterial>) -> [Samples; 6] {

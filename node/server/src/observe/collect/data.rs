@@ -1,7 +1,7 @@
 //! The metrics of the stored keys, and of their use through the Redis port.
 
-use kelp_raft::{AppliedTotals, DatabaseCounts, Estimate};
 use kelp_redis::DATABASE_COUNT;
+use kelp_state::{AppliedTotals, DatabaseCounts, Estimate};
 
 use crate::observe::Activity;
 use crate::observe::metrics;

@@ -1,7 +1,7 @@
 //! The families of heartbeats and telemetry.
 
-use kelp_raft::NodeId;
 use kelp_seams::ColdSort;
+use kelp_state::NodeId;
 
 use super::super::HeartbeatCounts;
 use super::super::metrics;

@@ -1,6 +1,7 @@
 //! How many entries each follower lacks, as the leader exports it.
 
-use kelp_raft::{LogIndex, NodeId, RaftStatus};
+use kelp_raft::RaftStatus;
+use kelp_state::{LogIndex, NodeId};
 
 use super::entries_between;
 use crate::observe::samples::{Samples, number};

@@ -1,7 +1,7 @@
 //! The metrics of shards. A cluster that was never split is shard 0.
 
 use kelp_raft::RaftStatus;
-use kelp_raft::shard::ShardState;
+use kelp_state::shard::ShardState;
 
 use crate::observe::metrics;
 use crate::observe::samples::{Samples, count};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId};
 use kelp_seams::ColdCollect;
+use kelp_state::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::sampler::Reading;

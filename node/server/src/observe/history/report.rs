@@ -2,10 +2,10 @@
 //!
 //! Format: docs/formats/peer.md. Readers ignore fields and series that they do not know.
 
+use kelp_admin::status_report::FullStatus;
 use serde::{Deserialize, Serialize};
 
 use super::{Event, Samples};
-use crate::observe::status_report::FullStatus;
 
 /// Asks a peer for its report. It travels like a membership change, which an older node refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

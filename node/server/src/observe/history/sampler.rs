@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use kelp_raft::{LogIndex, NodeId, RaftStatus};
+use kelp_raft::RaftStatus;
 use kelp_seams::Monotonic;
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::StorageMetrics;
 use kelp_wire::Status;
 

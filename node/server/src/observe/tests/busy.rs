@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::ShardState;
-use kelp_raft::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId, RaftStatus};
+use kelp_admin::status_report::ReportedBackups;
+use kelp_raft::RaftStatus;
 use kelp_seams::{Monotonic, WallMillis};
+use kelp_state::shard::ShardState;
+use kelp_state::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId};
 use kelp_storage::StorageMetrics;
 
 use crate::base::memory_plan::MemoryPlan;
-use crate::observe::status_report::ReportedBackups;
 use crate::observe::{HeartbeatCounts, MemoryMetrics, OutboxMetrics, Sources};
 use crate::peer::heartbeat::{HeartbeatState, Lost, PeerLiveness, RefusedHeartbeat};
 use crate::peer::{PeerHealth, RefusalReason};

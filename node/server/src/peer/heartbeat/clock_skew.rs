@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_admin::clock_skew::{OFFSET_MAX_MILLIS, median};
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use tokio::time::sleep;
 
 use super::Heartbeats;

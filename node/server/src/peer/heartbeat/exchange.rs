@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::{Boot, ClusterId, GroupId, NodeId};
 use kelp_seams::{Clock, Monotonic, WallMillis};
+use kelp_state::{Boot, ClusterId, GroupId, NodeId};
 use kelp_wire::{
     Datagram, DatagramFault, Heartbeat, HeartbeatKeyId, HeartbeatStamp, SealedHeartbeat,
 };

@@ -8,10 +8,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_seams::Monotonic;
 use kelp_wire::{Reading, Telemetry};
 
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 
 /// Names that are kept at once: each is a time series in Prometheus.

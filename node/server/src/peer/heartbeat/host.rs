@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::{LogIndex, NodeId, Raft, Role};
+use kelp_admin::lock::lock;
+use kelp_raft::{Raft, Role};
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::{Database, Seams, StorageMetrics};
 use kelp_wire::{HeartbeatKeyId, HeartbeatRole};
 
-use crate::base::lock::lock;
 use crate::peer::{PeerHealth, PeerLinks};
 use crate::security::link_secret::LinkSecret;
 

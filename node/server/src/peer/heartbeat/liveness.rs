@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_wire::HeartbeatRole;
 
 /// How heartbeats of a peer arrive here.

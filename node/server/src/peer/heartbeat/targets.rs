@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_client::Transport;
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use tokio::time::{Instant, timeout};
 
 use crate::base::small_map::SmallMap;

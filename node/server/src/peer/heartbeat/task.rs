@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kelp_admin::lock::lock;
 use kelp_client::Datagrams;
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 use kelp_wire::{DATAGRAM_BYTES_MAX, HEARTBEAT_BYTES_MAX};
 use tokio::time::{Instant, interval, sleep, sleep_until};
 
@@ -15,7 +16,6 @@ use super::intake::{Intake, Verdict};
 use super::silence::UdpEvent;
 use super::targets::Targets;
 use super::{HEARTBEAT_INTERVAL, Heartbeats};
-use crate::base::lock::lock;
 
 /// Pause before a failed bind is retried.
 const BIND_PAUSE: Duration = Duration::from_secs(5);

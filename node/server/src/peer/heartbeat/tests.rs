@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{Boot, ClusterId, GroupId, NodeId};
+use kelp_state::{Boot, ClusterId, GroupId, NodeId};
 use kelp_wire::HeartbeatRole;
 
 use super::exchange::Identity;

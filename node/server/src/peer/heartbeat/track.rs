@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use kelp_wire::{Heartbeat, HeartbeatEcho, HeartbeatStamp};
 
 use super::estimate::Estimate;

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use super::PeerLinks;
 

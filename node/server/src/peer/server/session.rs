@@ -15,7 +15,8 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream};
-use kelp_raft::{HandleError, NodeId, PeerClass, PeerHandler};
+use kelp_raft::{HandleError, PeerClass, PeerHandler};
+use kelp_state::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Interval;
 

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
+use kelp_admin::lock::lock;
 use tokio::sync::oneshot;
 
-use crate::base::lock::lock;
 use crate::base::source::source_of;
 use crate::peer::PeerLimits;
 

@@ -1,8 +1,8 @@
+use kelp_admin::certs::LEAF_LIFETIME;
 use rustls::HandshakeKind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::security::certs::LEAF_LIFETIME;
 use crate::security::tls::fixtures::client_bundle;
 
 /// Node 1 with short handshake timeouts, for tests of slow peers.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
+use kelp_state::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
     CollectionType, FEATURE_LARGE_VALUES, FEATURE_OMITTED_VALUES, FEATURE_REDIS,
     FEATURE_STOP_NOTICE, HELLO_VERSION, HelloReply, LeaderHint, Opcode, OperationResult,

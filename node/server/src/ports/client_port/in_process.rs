@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Client, Datagrams, Listener, Transport};
 use kelp_seams::SeededRng;
 use tokio::sync::watch;
 
 use super::session::Session;
 use crate::access::AccessGate;
-use crate::base::lock::lock;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection;
 use crate::ports::services::Services;

@@ -2,12 +2,12 @@
 //!
 //! No match here has a wildcard, so a new request does not compile until it has its right.
 
-use kelp_raft::OperationRef;
-use kelp_raft::access::check_operation;
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_redis::command::Command;
 use kelp_redis::restore_step;
 use kelp_redis::shard::needs_map;
+use kelp_state::OperationRef;
+use kelp_state::access::check_operation;
 use kelp_wire::{Operations, Request, RespVersion, Watch, key_after_prefix};
 
 use crate::access::RightsCheck;

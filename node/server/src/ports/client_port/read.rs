@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::access::check_operation;
-use kelp_raft::shard::{Coverage, Served, SlotGuard, Target, check_served};
-use kelp_raft::{
+use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
+use kelp_state::access::check_operation;
+use kelp_state::shard::{Coverage, Served, SlotGuard, Target, check_served};
+use kelp_state::{
     CachedRecord, OperationRef, Record, ReplyStatus, StateError, StateView, Transaction,
 };
-use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_wire::{
     Response, ResponseFields, Revision, ScanEntry, SessionToken, Status, Typed, encode_response,
 };

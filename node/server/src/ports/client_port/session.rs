@@ -19,8 +19,9 @@ mod translate;
 
 use std::sync::Arc;
 
-use kelp_raft::{GroupId, LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
+use kelp_raft::{ReadError, copy_step};
 use kelp_seams::Monotonic;
+use kelp_state::{GroupId, LogIndex, ReplyStatus, StateError, StateView};
 use kelp_wire::{
     Decode, FrameError, FrameFault, FrameLimits, LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
     Opcode, REPLY_BYTES_MAX, RequestHeader, RequestId, Status, VALUE_BYTES_MAX, decode_request,

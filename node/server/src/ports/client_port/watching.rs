@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::Coverage;
-use kelp_raft::{ReadError, Revision, Trimmed, TypedChange, Watched};
+use kelp_raft::ReadError;
+use kelp_state::shard::Coverage;
+use kelp_state::{Revision, Trimmed, TypedChange, Watched};
 use kelp_wire::{Status, Watch};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use crate::security::certs::Identity;
+use kelp_admin::certs::Identity;
+
 use crate::security::tls::PortStream;
 
 /// An address, and the name in the certificate if one was shown.

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::Target;
-use kelp_raft::{Change, Revision, StateError, Trimmed, TypedChange, VALUE_BYTES_MAX, Watched};
 use kelp_redis::Kind;
 use kelp_seams::blocking;
+use kelp_state::shard::Target;
+use kelp_state::{Change, Revision, StateError, Trimmed, TypedChange, VALUE_BYTES_MAX, Watched};
 use kelp_wire::{
     LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, REPLY_BYTES_MAX, ScanEntry, WatchChange,
 };

@@ -10,8 +10,9 @@ mod task;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use kelp_raft::{ReadError, StateView};
+use kelp_raft::ReadError;
 use kelp_seams::Monotonic;
+use kelp_state::StateView;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::PortContext;

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::status_report::FullStatus;
 use kelp_seams::{Clock, Executor};
+use kelp_state::{ClusterId, NodeId};
 
 use super::disk_read::DiskReads;
 use super::{Budget, ConnectionSlots, SlowLog};
 use crate::access::Access;
 use crate::observe::history::{History, RecentRequest};
 use crate::observe::reports::{ReportKind, Reports};
-use crate::observe::status_report::FullStatus;
 use crate::observe::{Observer, RequestMetrics};
 use crate::ports::connections::scan::ScanSnapshots;
 use crate::replica::Replica;

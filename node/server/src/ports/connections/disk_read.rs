@@ -15,9 +15,10 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::BytesMut;
-use kelp_raft::{RedisView, StateError};
+use kelp_admin::lock::lock;
 use kelp_redis::{Outcome, REPLY_BYTES_MAX, Request, WORK_MAX};
 use kelp_seams::{Completion, Executor};
+use kelp_state::{RedisView, StateError};
 use kelp_wire::Status;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -27,7 +28,6 @@ use super::budget::{SMALL_REPLY_BYTES, Share};
 use super::disk_read_queue::{DiskReadQueue, LastRead};
 use super::lane::PendingRequest;
 use super::mailbox::{self, Mailbox, ServedRead};
-use crate::base::lock::lock;
 use crate::base::read_threads::ReadThreads;
 use crate::base::task;
 

@@ -26,9 +26,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use kelp_raft::access::Credential;
-use kelp_raft::{ReadError, StateError, StateView};
+use kelp_raft::ReadError;
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::access::Credential;
+use kelp_state::{StateError, StateView};
 use slab::Slab;
 
 use super::PortContext;

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::BytesMut;
-use kelp_raft::{StateError, StateView};
+use kelp_admin::lock::lock;
+use kelp_state::{StateError, StateView};
 use kelp_wire::Status;
 
 use super::Share;
 use super::disk_read_queue::LastRead;
-use crate::base::lock::lock;
 use crate::replica::proposer::Waiter;
 use crate::replica::proposer::outbox::WriteOutcome;
 

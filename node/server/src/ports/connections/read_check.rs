@@ -1,8 +1,8 @@
 //! Whether this shard still serves the keys of a read. A split may have moved them meanwhile.
 
 use kelp_raft::Raft;
-use kelp_raft::shard::{Served, Target};
 use kelp_seams::mutant;
+use kelp_state::shard::{Served, Target};
 
 /// Checks a read after its view was taken. `check` runs only if there are several shards.
 #[inline]

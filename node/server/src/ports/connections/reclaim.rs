@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_seams::{ColdSort, Monotonic};
 use slab::Slab;
 
 use super::mailbox::{Completion, Mailbox};
 use super::{Budget, PortContext};
-use crate::base::lock::lock;
 
 const PERIOD: Duration = Duration::from_millis(100);
 

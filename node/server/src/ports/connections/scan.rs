@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{NodeId, Revision, ScanRange, ScanStep, ScanSteps, StateError, StateView};
 use kelp_redis::Kind;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
+use kelp_state::{NodeId, Revision, ScanRange, ScanStep, ScanSteps, StateError, StateView};
 use kelp_wire::{CollectionType, Scan, ScanEntry, WithoutValue};
 
 use super::PortContext;

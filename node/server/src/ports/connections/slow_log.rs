@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_seams::{ColdSort, Monotonic};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::VisibleKeys;
 use super::caller::Caller;
-use crate::base::lock::lock;
 
 /// The threshold: far above healthy latency, and below client timeouts.
 const SLOW: Duration = Duration::from_millis(100);

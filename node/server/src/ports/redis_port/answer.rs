@@ -1,7 +1,7 @@
 //! Turns the outcomes of writes, and the refusals of the lane, into replies and failures.
 
-use kelp_raft::{CommandReply, ReplyStatus, value_bytes_max};
 use kelp_redis::acl::{MissingRight, with_advice};
+use kelp_state::{CommandReply, ReplyStatus, value_bytes_max};
 use kelp_wire::{RespEncoder, Status};
 
 use crate::access;

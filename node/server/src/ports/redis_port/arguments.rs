@@ -3,8 +3,8 @@
 use std::cell::OnceCell;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::OperationRef;
 use kelp_redis::Reply;
+use kelp_state::OperationRef;
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::answer::Answer;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::{Revision, Trimmed, TypedChange, Watched};
 use kelp_redis::own::changes::ChangesQuery;
 use kelp_redis::own::{KeyState, revision_reply};
 use kelp_redis::{Kind, Reply};
+use kelp_state::{Revision, Trimmed, TypedChange, Watched};
 use kelp_wire::Watch;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

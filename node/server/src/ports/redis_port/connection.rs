@@ -7,11 +7,11 @@ pub(super) mod recipient;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::EXACT_FEATURES;
-use kelp_raft::shard::Coverage;
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::table::Flag;
+use kelp_state::EXACT_FEATURES;
+use kelp_state::shard::Coverage;
 use kelp_wire::RespVersion;
 use tokio::sync::oneshot;
 

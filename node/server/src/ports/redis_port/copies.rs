@@ -10,11 +10,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::shard::Target;
-use kelp_raft::{EXACT_FEATURES, GroupId, LogIndex, Member, Raft, Role, SyncMode};
+use kelp_admin::lock::lock;
+use kelp_raft::{Raft, Role, SyncMode};
 use kelp_redis::Reply;
 use kelp_redis::arguments::integer;
 use kelp_redis::command::Command;
+use kelp_state::shard::Target;
+use kelp_state::{EXACT_FEATURES, GroupId, LogIndex, Member};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -24,7 +26,6 @@ use super::node::clients::{Client, Interrupt};
 use super::peers::call_since;
 use super::registry::WAIT_MAX;
 use super::relay::Relayed;
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::Origin;

@@ -18,14 +18,11 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{
-    Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest,
-    RELEASE_0_3_FEATURES,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::{EnvelopeError, NODE_KIND_FIRST, PeerReply, PeerRequest};
 use kelp_redis::STORED_CURSOR_BITS;
 use kelp_seams::WallMillis;
-
-use crate::base::lock::lock;
+use kelp_state::{Boot, GroupId, NodeId, RELEASE_0_3_FEATURES};
 
 /// The kind of the cursor lookup message.
 pub(crate) const CURSOR: u8 = NODE_KIND_FIRST + 2;

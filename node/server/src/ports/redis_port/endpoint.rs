@@ -4,8 +4,8 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use kelp_raft::Member;
 use kelp_redis::Reply;
+use kelp_state::Member;
 
 use crate::ports::http::hosts::host_of;
 

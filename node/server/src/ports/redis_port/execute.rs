@@ -9,18 +9,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
-use kelp_raft::shard::Coverage;
-use kelp_raft::{
-    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Raft, Revision,
-    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::Raft;
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
 use kelp_redis::{
     Context, Environment, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, table,
 };
 use kelp_seams::mutant;
+use kelp_state::access::{CREDENTIAL_BYTES, Credential};
+use kelp_state::shard::Coverage;
+use kelp_state::{
+    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Revision,
+    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
+};
 use tokio::sync::SemaphorePermit;
 
 use super::RedisContext;
@@ -31,7 +33,6 @@ use super::node::acl::rights_of;
 use super::outage::{in_time, is_leaderless};
 use super::proposal::Purpose;
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
-use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::{Failure, Result};
@@ -85,7 +86,7 @@ impl Call {
     }
 
     /// Like `encode`, with the whole command.
-    pub(super) fn command(&self, raft: &Raft) -> Result<(kelp_raft::Command, Duration)> {
+    pub(super) fn command(&self, raft: &Raft) -> Result<(kelp_state::Command, Duration)> {
         let (request, time_max) = self.encode(raft)?;
         let command = Operation::Redis { request }.command(self.database);
         Ok((command.numbered(self.number), time_max))

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::{Command, Operation};
 use kelp_redis::{Request, staged_targets};
+use kelp_state::{Command, Operation};
 
 use super::RedisContext;
 use super::answer::lane_failure;

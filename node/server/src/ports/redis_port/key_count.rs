@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{KeyScope, StateCounts, StateError, StateView};
 use kelp_redis::acl::Rights;
 use kelp_redis::{Error, Reply};
 use kelp_seams::Clock;
+use kelp_state::{KeyScope, StateCounts, StateError, StateView};
 
 use crate::ports::connections::PortContext;
 

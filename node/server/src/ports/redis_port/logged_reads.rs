@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use kelp_admin::lock::lock;
 use kelp_redis::Outcome;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -16,7 +17,6 @@ use super::RedisContext;
 use super::execute::{Call, Executed, busy_with_scripts, needs_proposal};
 use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
-use crate::base::lock::lock;
 use crate::ports::failure::Result;
 
 /// About 5 ms. Shorter requests gain more from sharing a commit.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kelp_raft::StateError;
 use kelp_redis::{Outcome, Reply};
+use kelp_state::StateError;
 use kelp_wire::Status;
 use tokio::sync::SemaphorePermit;
 

@@ -7,12 +7,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, RaftStatus};
+use kelp_admin::lock::lock;
+use kelp_raft::RaftStatus;
 use kelp_seams::Monotonic;
+use kelp_state::LogIndex;
 
 use super::RedisContext;
 use super::timeouts::REPLY_TIME_MAX;
-use crate::base::lock::lock;
 use crate::ports::http::ReadinessSource;
 
 /// How often a command that is late checks whether it should still wait.

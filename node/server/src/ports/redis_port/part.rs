@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
-use kelp_raft::shard::{Coverage, SLOT_END, Served};
-use kelp_raft::{Operation, ReplyStatus, Revision, ScanRange, StateView};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::{Glob, Reply, Request};
+use kelp_state::shard::{Coverage, SLOT_END, Served};
+use kelp_state::{Operation, ReplyStatus, Revision, ScanRange, StateView};
 use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespVersion, ScanEntry, Status, VALUE_BYTES_MAX};
 use tokio::sync::watch;
 use tokio::time::timeout;

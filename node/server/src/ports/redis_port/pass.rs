@@ -4,10 +4,10 @@
 //! once, which serves the whole pass: that ends with [`Pass::end`], before the socket is read
 //! again. The view that a script has waited for serves the input that had arrived with the script.
 
-use kelp_raft::StateView;
 use kelp_redis::command::Command;
 use kelp_redis::prefetch::COMMAND_COUNT_MIN;
 use kelp_seams::Monotonic;
+use kelp_state::StateView;
 
 use super::RedisContext;
 use super::plan::facts::{NodeFacts, Pause};

@@ -5,17 +5,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_admin::lock::lock;
 use kelp_raft::{
-    BusError, HandleError, LogIndex, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply,
-    PeerRequest, REDIS_FEATURES, SendPermit,
+    BusError, HandleError, NODE_KIND_FIRST, PeerBus, PeerClass, PeerReply, PeerRequest, SendPermit,
 };
 use kelp_redis::Reply;
+use kelp_state::{LogIndex, NodeId, REDIS_FEATURES};
 use kelp_wire::RespVersion;
 
 use super::publish::BatchForm;
 use super::shard_health::own_report;
 use super::{RedisContext, Registry};
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::failure::{Failure, Result};
 use crate::replica::shard::all_nodes;

@@ -9,7 +9,6 @@ mod refusals;
 #[cfg(test)]
 mod tests;
 
-use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_redis::arguments::is;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{
@@ -20,6 +19,7 @@ use kelp_redis::shard::{Violation, has_only_one_key};
 use kelp_redis::subscribers::Topic;
 use kelp_redis::table::Flag;
 use kelp_redis::{Class, Settings};
+use kelp_state::shard::{Coverage, Served, Target};
 use kelp_wire::RespArguments;
 
 use super::arguments::Arguments;

@@ -20,7 +20,7 @@ mod undelivered;
 use std::pin::pin;
 use std::time::Duration;
 
-use kelp_raft::{CommandReply, EXACT_FEATURES, Revision};
+use kelp_state::{CommandReply, EXACT_FEATURES, Revision};
 
 use super::RedisContext;
 use super::node::clients::Client;

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::SharedTable;
-use kelp_raft::{
-    Command, CommandReply, LogIndex, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
-};
+use kelp_raft::ReadError;
 use kelp_seams::Monotonic;
+use kelp_state::shard::SharedTable;
+use kelp_state::{Command, CommandReply, LogIndex, REDIS_FEATURES, ReplyStatus, is_digest};
 
 use super::RedisContext;
 use super::answer::{apply_failure, needs_upgrade, outcome_failure};

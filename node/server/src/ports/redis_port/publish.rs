@@ -14,17 +14,18 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::shard::PublishCount;
-use kelp_raft::{Boot, BusError, NodeId, REDIS_FEATURES, RELAY_FEATURES, Revision};
+use kelp_admin::lock::lock;
+use kelp_raft::BusError;
 use kelp_redis::{Event, Reply};
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::shard::PublishCount;
+use kelp_state::{Boot, NodeId, REDIS_FEATURES, RELAY_FEATURES, Revision};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
 use super::peers::{call_since, other_members, other_nodes};
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use count::{decode_count, encode_count};
 use gaps::{Gaps, HOLD_TIME_MAX};

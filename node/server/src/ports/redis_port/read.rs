@@ -6,11 +6,11 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
 use kelp_redis::acl::{ReadFilter, Rights};
 use kelp_redis::arguments::{integer, is, keyword};
 use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
+use kelp_state::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
 
 use super::Registry;

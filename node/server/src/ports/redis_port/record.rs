@@ -4,6 +4,7 @@
 //! An audit record names neither keys nor values. CONFIG SET and the changes of users write their own.
 
 use bytes::Bytes;
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::arguments::is;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::eviction::Order;
@@ -22,7 +23,6 @@ use super::run::incoming::Incoming;
 use super::run::parts::Parts;
 use super::slot_use;
 use super::state::Queued;
-use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::admission::{bulk_delete, deletes_much};
 use crate::ports::shard::{Locality, is_flush};
 

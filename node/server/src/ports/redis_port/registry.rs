@@ -5,14 +5,16 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::shard::PublishCount;
-use kelp_raft::{Boot, Change, ChangeListener, NodeId};
+use kelp_admin::lock::lock;
+use kelp_raft::ChangeListener;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::Command;
 use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route, SentinelCommand};
 use kelp_redis::subscribers::Topic;
 use kelp_redis::{Event, Reply};
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::shard::PublishCount;
+use kelp_state::{Boot, Change, NodeId};
 use tokio::sync::{Notify, watch};
 
 use super::RedisContext;
@@ -27,7 +29,6 @@ use super::shard_health::ShardHealth;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
-use crate::base::lock::lock;
 use crate::observe::MemoryMetrics;
 use crate::ports::failure::{Failure, Result};
 use crate::replica::eviction::Usage;

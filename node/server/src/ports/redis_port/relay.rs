@@ -19,11 +19,11 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::GroupId;
-use kelp_raft::shard::{Coverage, Target};
 use kelp_redis::Reply;
 use kelp_redis::command::Command;
 use kelp_seams::mutant;
+use kelp_state::GroupId;
+use kelp_state::shard::{Coverage, Target};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::RedisContext;

@@ -16,8 +16,8 @@ mod task;
 mod transaction;
 pub(super) mod view;
 
-use kelp_raft::ReplyStatus;
 use kelp_redis::route::{NodeCommand, TransactionCommand};
+use kelp_state::ReplyStatus;
 
 use super::RedisContext;
 use super::answer::lane_failure;

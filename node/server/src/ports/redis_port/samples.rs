@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::eviction::key_hash;
 
 use super::execute::Call;
 use super::peers::{ask_all, call_node};
 use super::{RedisContext, Registry};
-use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 
 /// The pause between reports, which equals the period of the leader's checks.

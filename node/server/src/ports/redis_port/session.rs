@@ -19,8 +19,9 @@ mod sizes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use kelp_raft::{ReadError, StateView, copy_step};
+use kelp_raft::{ReadError, copy_step};
 use kelp_seams::Monotonic;
+use kelp_state::StateView;
 use kelp_wire::{RespLimits, RespParser, RespStep, Status};
 
 use super::RedisContext;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::Command;
-use kelp_raft::shard::{Coverage, Served, SharedTable, Target};
+use kelp_admin::lock::lock;
 use kelp_redis::table::{self, Flag};
 use kelp_seams::Monotonic;
+use kelp_state::Command;
+use kelp_state::shard::{Coverage, Served, SharedTable, Target};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::execute::Call;
@@ -15,7 +16,6 @@ use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
 use super::tracking::check_broadcast;
 use super::{RedisContext, Registry};
-use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::{self, Owner};
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};

@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{BusError, GroupId, NodeId, RELAY_FEATURES};
+use kelp_admin::lock::lock;
+use kelp_raft::BusError;
 use kelp_redis::Reply;
+use kelp_state::{GroupId, NodeId, RELAY_FEATURES};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::peers::call_since;
 use super::publish::count::{decode_count, encode_count};
 use super::{RedisContext, Registry};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 

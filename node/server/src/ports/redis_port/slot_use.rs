@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::Raft;
-use kelp_raft::shard::Target;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::command::Command;
 use kelp_redis::table::{Flag, Keys};
+use kelp_state::shard::Target;
 
 use super::RedisContext;
 use super::arguments::Arguments;

@@ -9,11 +9,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::route::SlowCommand;
 
-use crate::base::lock::lock;
 use crate::ports::connections::{KeyStart, VisibleKeys};
 use crate::ports::failure::{Failure, Result};
 

@@ -4,11 +4,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 use kelp_redis::table::{self, Spec};
 
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::observe::CommandResult;
 use crate::ports::failure::Failure;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{COSTS_FEATURES, PARTS_FEATURES, ReplyStatus};
 use kelp_redis::command::{Command, Staging};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::rdb::{PAYLOAD_TOO_LARGE, split_payload};
 use kelp_redis::{Reply, Request, is_short_store};
+use kelp_state::{COSTS_FEATURES, PARTS_FEATURES, ReplyStatus};
 use kelp_wire::{RespLimits, Status};
 
 use super::RedisContext;

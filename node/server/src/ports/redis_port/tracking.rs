@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kelp_raft::shard::{SLOT_END, Served};
-use kelp_raft::{Change, Revision};
+use kelp_state::shard::{SLOT_END, Served};
+use kelp_state::{Change, Revision};
 
 use super::node::clients::{Client, Delivery};
 use crate::observe::MemoryMetrics;

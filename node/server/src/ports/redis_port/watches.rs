@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use kelp_raft::{Change, Revision};
+use kelp_state::{Change, Revision};
 
 /// A database and a user key.
 pub(super) type Key = (u8, Bytes);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{GroupId, NodeId, PeerClass};
+use kelp_raft::PeerClass;
+use kelp_state::{GroupId, NodeId};
 use tokio::time::timeout;
 
 use super::Outbound;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
-use kelp_raft::GroupId;
 use kelp_seams::mutant;
+use kelp_state::GroupId;
 use kelp_wire::{DecodeResponse, FrameLimits, decode_response};
 
 use super::message::{Origin, Service, StreamEnd};

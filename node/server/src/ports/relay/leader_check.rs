@@ -6,10 +6,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Raft};
+use kelp_admin::lock::lock;
+use kelp_raft::Raft;
+use kelp_state::NodeId;
 use tokio::time::Instant;
 
-use crate::base::lock::lock;
 use crate::base::task;
 
 /// Many round trips, and it leaves a relayed command the time to go to another node.

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
-use kelp_raft::access::Credential;
-use kelp_raft::{Command, CommandReply, Commands, GroupId, decode_replies, encode_replies};
 use kelp_redis::Reply;
+use kelp_state::access::Credential;
+use kelp_state::{Command, CommandReply, Commands, GroupId, decode_replies, encode_replies};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 

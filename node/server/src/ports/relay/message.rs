@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
-use kelp_raft::{CommandIdentity, GroupId, NODE_KIND_FIRST, SessionId};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::access::{CREDENTIAL_BYTES, Credential};
+use kelp_state::{CommandIdentity, GroupId, SessionId};
 
 use super::{Page, Query, ReplyFraming, Signal};
 use crate::replica::envelope::{Envelope, MessageError};

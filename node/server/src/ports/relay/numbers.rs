@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::shard::{Coverage, Target};
-use kelp_raft::{Command, CommandIdentity, CommandReply, GroupId, Operation, Raft, ReplyStatus};
+use kelp_raft::Raft;
 use kelp_seams::mutant;
+use kelp_state::shard::{Coverage, Target};
+use kelp_state::{Command, CommandIdentity, CommandReply, GroupId, Operation, ReplyStatus};
 use tokio::time::{Instant, sleep};
 
 use super::log::{COMMAND_TIME_MAX, RemoteLog, Unsent, takes_numbers};

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::GroupId;
+use kelp_admin::lock::lock;
+use kelp_state::GroupId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::destination::Destination;
 use super::outbound::SHORT_TIME_MAX;
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 

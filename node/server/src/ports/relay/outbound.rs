@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{GroupId, NodeId};
+use kelp_admin::lock::lock;
 use kelp_seams::{Rng, mutant};
+use kelp_state::{GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::destination::{Destination, NoNode};
@@ -17,7 +18,6 @@ use super::sessions::Sessions;
 use super::stream::Stream;
 use super::trunk::Trunk;
 use super::{Inbound, SilenceLimit};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::observe::RelayMetrics;

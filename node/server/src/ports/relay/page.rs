@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::Revision;
+use kelp_state::Revision;
 use kelp_wire::{ScanEntries, ScanEntry, Typed};
 
 use super::PageQuery;

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX};
 use kelp_redis::Reply;
+use kelp_state::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX};
 use kelp_wire::Status;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

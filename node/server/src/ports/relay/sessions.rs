@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{
+use kelp_admin::lock::lock;
+use kelp_state::{
     Command, CommandHead, CommandIdentity, GroupId, Operation, ReplyStatus, SessionId,
 };
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Outbound;
 use super::log::{COMMAND_COUNT_MAX, RemoteLog, Unsent};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::connections::PortContext;

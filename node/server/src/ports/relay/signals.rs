@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use kelp_raft::CommandIdentity;
+use kelp_state::CommandIdentity;
 
 use super::trunk::Trunk;
 

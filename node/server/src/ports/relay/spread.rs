@@ -8,18 +8,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::shard::{SLOT_END, Target};
-use kelp_raft::{CommandIdentity, GroupId};
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::shard::Joined;
 use kelp_redis::table::Flag;
+use kelp_state::shard::{SLOT_END, Target};
+use kelp_state::{CommandIdentity, GroupId};
 use kelp_wire::{Executed, SessionToken, Status};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::log::takes_numbers;
 use super::{Doubt, Fate, Lease, Origin, Outbound, Page, PageQuery, Query, Service, cancel};
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::scan::cursor::Cursor;

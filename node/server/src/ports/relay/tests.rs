@@ -3,10 +3,11 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
-use kelp_raft::access::Credential;
-use kelp_raft::{CommandIdentity, GroupId, PeerRequest, Revision, SessionId};
+use kelp_raft::PeerRequest;
 use kelp_redis::Reply;
 use kelp_seams::WallMillis;
+use kelp_state::access::Credential;
+use kelp_state::{CommandIdentity, GroupId, Revision, SessionId};
 use kelp_wire::{RespVersion, ScanEntry};
 use proptest::prelude::*;
 use tokio::io::AsyncWriteExt;

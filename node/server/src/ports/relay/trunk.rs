@@ -8,7 +8,8 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::NodeId;
+use kelp_admin::lock::lock;
+use kelp_state::NodeId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -16,7 +17,6 @@ use super::destination::ReadyNode;
 use super::message::{Origin, Segment, Service, StreamEnd};
 use super::stream::Stream;
 use super::{Signal, SilenceLimit};
-use crate::base::lock::lock;
 
 /// The unread bytes of a stream in one direction: about a socket buffer.
 pub(super) const WINDOW_BYTES: usize = 128 << 10;

@@ -8,8 +8,8 @@ mod nodes;
 mod request;
 mod revisions;
 
-use kelp_raft::access::AccessTable;
 use kelp_redis::acl::Action;
+use kelp_state::access::AccessTable;
 use kelp_wire::Status;
 use serde::Serialize;
 

@@ -19,16 +19,17 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError, StateView};
+use kelp_admin::lock::lock;
+use kelp_raft::{PinError, PinnedState, Raft, ReadError};
 use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
 use kelp_redis::rdb::{DataKinds, RdbOptions, RdbPiece};
 use kelp_seams::{Clock, Executor, Monotonic, Rng};
+use kelp_state::{ClusterId, StateView};
 use kelp_storage::{Backup, PinnedVersion};
 use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::services::shards;

@@ -14,10 +14,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{
-    Boot, BusError, DatabaseId, GroupId, LogIndex, Member, MemberChange, MemberError, NodeId,
-    PeerBus, PeerClass, Raft, RaftError, Role, StampMillis,
-};
+use kelp_raft::{BusError, MemberChange, MemberError, PeerBus, PeerClass, Raft, RaftError, Role};
+use kelp_state::{Boot, DatabaseId, GroupId, LogIndex, Member, NodeId, StampMillis};
 use kelp_wire::Status;
 use tokio::time::{Instant, sleep};
 

@@ -1,12 +1,12 @@
 //! Checks the keys that a request names when it arrives on either port.
 
 use bytes::Bytes;
-use kelp_raft::shard::add_operation;
 use kelp_redis::arguments::is;
 use kelp_redis::command::Command;
 use kelp_redis::shard::{
     Cause, Scope, Sent, Violation, check_command, check_transaction, has_only_one_key,
 };
+use kelp_state::shard::add_operation;
 use kelp_wire::{Operations, Request};
 
 use super::operation_of_step;

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use kelp_raft::Raft;
-use kelp_raft::shard::{Coverage, Served, SharedTable, Target, check_served};
 use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{NodeCommand, Route};
 use kelp_redis::shard::Joined;
 use kelp_redis::table::{Flag, Keys};
+use kelp_state::shard::{Coverage, Served, SharedTable, Target, check_served};
 use kelp_wire::{Operations, Request};
 
 use super::operation_of_step;

@@ -1,7 +1,8 @@
 //! Where a request belongs that this node's shard has not served, and what its client is told.
 
-use kelp_raft::shard::{Coverage, Target};
-use kelp_raft::{GroupId, Raft, ReplyStatus};
+use kelp_raft::Raft;
+use kelp_state::shard::{Coverage, Target};
+use kelp_state::{GroupId, ReplyStatus};
 
 use crate::ports::failure::{Effect, Failure};
 use crate::replica::proposer::outbox::WriteOutcome;

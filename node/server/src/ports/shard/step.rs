@@ -1,6 +1,6 @@
 //! The log operation of a transaction's step, by which its slot and its rights are checked too.
 
-use kelp_raft::{Expiry, OperationRef, StampMillis, TRANSACTION_RANGE_KEYS_MAX};
+use kelp_state::{Expiry, OperationRef, StampMillis, TRANSACTION_RANGE_KEYS_MAX};
 use kelp_wire::{Operation, Step};
 
 pub(crate) fn operation_of_step(step: Step<'_>) -> OperationRef<'_> {

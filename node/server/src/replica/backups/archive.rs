@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_backup::{Point, RepositoryError, Writer};
-use kelp_raft::{ArchiveError, ArchivedEntries, Epoch, Position, Raft, Revision};
+use kelp_raft::{ArchiveError, ArchivedEntries, Raft};
+use kelp_state::{Epoch, Position, Revision};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::leader::{Failure, Leader, Part};
-use crate::base::lock::lock;
 
 /// Half of the 10 s that the archive may be behind. The rest is for the upload, or an election.
 const INTERVAL: Duration = Duration::from_secs(5);

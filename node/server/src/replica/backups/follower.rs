@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use tokio::time::{Instant, sleep};
 
 use super::{BackupSchedule, BackupTask, POLL_INTERVAL};
-use crate::base::lock::lock;
 use crate::replica::leadership::LeaderLocation;
 
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);

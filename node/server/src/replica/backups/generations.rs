@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use kelp_admin::lock::lock;
 use kelp_backup::{GenerationName, NewGeneration, RepositoryError, Retention, Writer};
-use kelp_raft::{Position, StateView};
+use kelp_state::{Position, StateView};
 use kelp_storage::{Backup, PinnedVersion};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::leader::{CLUSTER_TIME_MAX, Failure, Leader, Part};
 use super::survey::text_of;
-use crate::base::lock::lock;
 use crate::replica::epochs;
 
 /// The pause after a failure doubles between these. Each try that reaches the target flushes.

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_backup::{Coverage, Point, Scope};
-use kelp_raft::Revision;
 use kelp_seams::mutant;
+use kelp_state::Revision;
 use tokio::time::{Instant, timeout};
 
 use super::leader::{Failure, Leader, Part};
-use crate::base::lock::lock;
 
 /// How often the newest state is planned. That lists the archive since the newest generation.
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);

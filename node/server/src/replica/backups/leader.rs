@@ -3,14 +3,15 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_backup::{GenerationName, Repository};
-use kelp_raft::{Raft, Revision};
+use kelp_raft::Raft;
+use kelp_state::Revision;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::health::Appended;
 use super::{BackupSchedule, BackupTask};
-use crate::base::lock::lock;
 
 /// How often the first leader of a cluster looks for the announcement of its directory.
 const READINESS_POLL: Duration = Duration::from_millis(50);

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{
-    GroupId, NODE_KIND_FIRST, NodeId, OPERATION_FEATURES, PeerBus, PeerClass, SendPermit,
-};
+use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, SendPermit};
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, NodeId, OPERATION_FEATURES};
 use serde::{Deserialize, Serialize};
 
 use super::{Backups, ReportedBackups};

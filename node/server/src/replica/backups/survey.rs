@@ -1,10 +1,11 @@
 //! Reads how the target ends, and finds out whether and where this cluster continues it (ADR 71).
 
+use kelp_admin::lock::lock;
 use kelp_backup::{Admission, EarlierEnd, GenerationName, RepositoryError, TargetEnd, Writer};
-use kelp_raft::{ArchiveEnd, ArchivedEntries, ClusterId, Position, Raft, Relation, Revision};
+use kelp_raft::{ArchiveEnd, ArchivedEntries, Raft};
+use kelp_state::{ClusterId, Position, Relation, Revision};
 
 use super::leader::{Failure, Leader, Part};
-use crate::base::lock::lock;
 
 /// The newest generation of a target, and its highest revision.
 pub(super) type EndMark = (Option<GenerationName>, Revision);

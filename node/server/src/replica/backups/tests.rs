@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use kelp_backup::Target;
-use kelp_raft::{Boot, Member, Timing};
+use kelp_raft::Timing;
 use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
+use kelp_state::{Boot, Member};
 use kelp_storage::{Database, DatabaseOptions, MemFs, Seams};
 
 use super::*;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use kelp_raft::{NodeId, RaftStatus, StateError};
+use kelp_raft::RaftStatus;
+use kelp_state::{NodeId, StateError};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Certificates;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kelp_admin::certs::{CertificateSummary, layout, pem};
 use tokio::time::{Instant, sleep};
 
 use super::{Certificates, explain};
-use crate::security::certs::{CertificateSummary, layout, pem};
 use crate::security::tls::{CertificateFiles, FileTexts};
 
 /// Tools replace certificates days before they expire, and reading a few files costs nothing.

@@ -1,8 +1,9 @@
 //! The requests about a member's certificate. Format: docs/formats/peer.md, part 3.
 
 use bytes::Bytes;
-use kelp_raft::{GroupId, NODE_KIND_FIRST};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 
 use crate::replica::envelope::{Envelope, MessageError};
 

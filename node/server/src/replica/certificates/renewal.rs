@@ -7,14 +7,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_admin::certs::{
+    Authority, Identity, NodeRequest, generate_key, is_internal_name, layout, pem, summarize_der,
+};
 use kelp_seams::WallMillis;
+use kelp_state::NodeId;
 use rcgen::{KeyPair, PublicKeyData};
 
 use super::{Certificates, Request, explain};
-use crate::security::certs::{
-    Authority, Identity, NodeRequest, generate_key, is_internal_name, layout, pem, summarize_der,
-};
 use crate::security::tls::CertificateFiles;
 
 /// The lifetime of a renewed certificate. It limits the use of a stolen key.

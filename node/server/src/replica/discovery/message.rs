@@ -1,8 +1,9 @@
 //! The discovery request and reply. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{GroupId, NODE_KIND_FIRST, NodeId};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, NodeId};
 
 use crate::replica::envelope::{Envelope, MessageError};
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{ClusterId, NodeId, PeerBus, PeerClass};
+use kelp_raft::{PeerBus, PeerClass};
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{ClusterId, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

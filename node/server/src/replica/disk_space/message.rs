@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{GroupId, NODE_KIND_FIRST};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 
 use crate::replica::envelope::{Envelope, MessageError};
 

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{GroupId, NodeId, PeerBus, PeerClass, Raft, RaftStatus, Role};
+use kelp_raft::{PeerBus, PeerClass, Raft, RaftStatus, Role};
 use kelp_seams::{Clock, Executor, Monotonic};
+use kelp_state::{GroupId, NodeId};
 use kelp_storage::{Database, Reserve};
 
 use super::message::{self, Answer};

@@ -1,5 +1,6 @@
-use kelp_raft::{GroupId, PeerRequest};
+use kelp_raft::PeerRequest;
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 
 use super::message::{Answer, decode_reply, encode_request};
 use super::*;

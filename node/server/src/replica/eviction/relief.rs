@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_raft::COSTS_FEATURES;
 use kelp_redis::eviction::{Candidates, Rank, SizedKey, Survey};
 use kelp_redis::{Direction, Reply, Settings};
+use kelp_state::COSTS_FEATURES;
 
 use super::{Evictor, target_of};
 use crate::base::task;

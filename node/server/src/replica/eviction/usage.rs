@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kelp_admin::lock::lock;
 use kelp_redis::eviction::{Order, Rank, SizedKey, key_hash};
 use kelp_redis::{Deadline, Settings};
 use kelp_seams::Monotonic;
-
-use crate::base::lock::lock;
 
 /// The keys of one map, which take about 12 MiB.
 const MAP_KEYS_MAX: usize = 250_000;

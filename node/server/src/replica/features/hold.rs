@@ -3,7 +3,8 @@
 //! A node that holds offers only the version in use, so a leader of any release leaves it as it is.
 //! The log has no record of the hold: the previous release could not read one.
 
-use kelp_raft::{KnownFeatures, NodeId, OPERATION_FEATURES, PeerBus, PeerClass, Raft, SendPermit};
+use kelp_raft::{PeerBus, PeerClass, Raft, SendPermit};
+use kelp_state::{KnownFeatures, NodeId, OPERATION_FEATURES};
 
 use super::raise::ANSWER_TIME_MAX;
 use super::{KNOWN_FEATURES, message};

@@ -1,8 +1,9 @@
 //! The request for a member's feature versions. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{GroupId, KnownFeatures, NODE_KIND_FIRST};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, KnownFeatures};
 
 use crate::replica::envelope::{Envelope, MessageError};
 

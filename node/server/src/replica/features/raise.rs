@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{
-    KnownFeatures, NodeId, Operation, PeerBus, PeerClass, indexed_head_bytes, sstable_format,
-};
+use kelp_raft::{PeerBus, PeerClass};
 use kelp_seams::mutant;
+use kelp_state::{KnownFeatures, NodeId, Operation, indexed_head_bytes, sstable_format};
 use kelp_storage::Database;
 
 use super::{hold, message};

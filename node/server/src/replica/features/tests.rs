@@ -1,8 +1,8 @@
 //! Tests the encoding of the request and the reply.
 
 use bytes::Bytes;
-use kelp_raft::GroupId;
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 use proptest::prelude::*;
 
 use super::message::{decode_reply, encode_request};

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, PeerBus, PeerClass};
+use kelp_raft::{PeerBus, PeerClass};
 use kelp_seams::mutant;
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::{Damage, DamageKind, Database};
 
 use super::message::{self, Subject};

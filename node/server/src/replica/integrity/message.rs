@@ -1,8 +1,9 @@
 //! The request for another replica's hash. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{GroupId, LogIndex, NODE_KIND_FIRST};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, LogIndex};
 
 use crate::replica::envelope::{Envelope, MessageError};
 

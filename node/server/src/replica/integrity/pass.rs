@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{HashPass, Operation, ReplyStatus, StampMillis};
+use kelp_state::{HashPass, Operation, ReplyStatus, StampMillis};
 use tokio::time::{sleep, timeout};
 
 use crate::replica::Replica;

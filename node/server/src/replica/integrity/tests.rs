@@ -1,8 +1,9 @@
 //! Tests the verdicts and the message encoding.
 
 use bytes::Bytes;
-use kelp_raft::{GroupId, LogIndex, PeerRequest};
+use kelp_raft::PeerRequest;
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, LogIndex};
 use proptest::prelude::*;
 
 use super::message::{decode_reply, encode_request};

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{DatabaseId, NodeId, Operation, ReplyStatus};
+use kelp_state::{DatabaseId, NodeId, Operation, ReplyStatus};
 
 use super::outbox::WriteOutcome;
 use crate::peer::emptied_text;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::Operation;
+use kelp_state::Operation;
 
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;

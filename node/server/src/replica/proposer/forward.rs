@@ -4,11 +4,9 @@
 //! or an error. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{
-    EnvelopeError, GroupId, LogIndex, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest, SubBatch,
-    SubBatchOutcome,
-};
+use kelp_raft::{EnvelopeError, NODE_KIND_FIRST, PeerReply, PeerRequest};
 use kelp_seams::WallMillis;
+use kelp_state::{GroupId, LogIndex, NodeId, SubBatch, SubBatchOutcome};
 
 use super::packer::{SubmitError, SubmitResult};
 
@@ -35,7 +33,7 @@ pub(crate) enum ForwardError {
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     #[error("malformed outcome in a forward message")]
-    Outcome(#[from] kelp_raft::DecodeError),
+    Outcome(#[from] kelp_state::DecodeError),
 }
 
 pub(crate) fn encode_request(group: GroupId, sub_batch: &SubBatch) -> Bytes {
@@ -50,7 +48,7 @@ pub(crate) fn encode_request(group: GroupId, sub_batch: &SubBatch) -> Bytes {
 pub(crate) enum RequestError {
     /// Another version wrote it. The sender gets an error reply.
     #[error("unreadable sub-batch")]
-    Unreadable(#[from] kelp_raft::DecodeError),
+    Unreadable(#[from] kelp_state::DecodeError),
     /// It carries another node's id. The connection is closed.
     #[error("the sub-batch is another node's")]
     OfAnother,

@@ -25,11 +25,11 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
-use kelp_raft::NodeId;
+use kelp_admin::lock::lock;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 use tokio::sync::Notify;
 
-use crate::base::lock::lock;
 use account::{Account, Credit, Price};
 pub(crate) use account::{GroupPrice, Payment};
 pub(super) use credit::Pacer;

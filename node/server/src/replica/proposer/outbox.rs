@@ -29,10 +29,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BytesMut;
-use kelp_raft::{
+use kelp_seams::Monotonic;
+use kelp_state::{
     BatchNumber, Boot, COMMAND_BYTES_MAX, CommandReply, LogIndex, NodeId, SubBatch, SubBatchId,
 };
-use kelp_seams::Monotonic;
 
 use super::holds::Payment;
 use batch::{Batch, Closed, Pending};

@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, Mutex};
 
-use kelp_raft::access::Credential;
-use kelp_raft::{Command, StateView};
+use kelp_admin::lock::lock;
 use kelp_seams::Monotonic;
+use kelp_state::access::Credential;
+use kelp_state::{Command, StateView};
 use tokio::sync::oneshot;
 
 use super::holds::Payment;
 use super::outbox::{ConnectionOrder, WriteOutcome};
 use super::{Proposer, Ticket, Waiter};
-use crate::base::lock::lock;
 
 /// A write that the proposer has accepted.
 pub(crate) struct QueuedWrite {

@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{
-    CommandReply, EntryBuilder, EntryOutcome, LogIndex, NodeId, ProposeError, Raft, ReplyStatus,
-    SendPermit, SubBatch, SubBatchOutcome,
-};
+use kelp_raft::{ProposeError, Raft, SendPermit};
 use kelp_seams::mutant;
+use kelp_state::{
+    CommandReply, EntryBuilder, EntryOutcome, LogIndex, NodeId, ReplyStatus, SubBatch,
+    SubBatchOutcome,
+};
 use kelp_storage::Database;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;

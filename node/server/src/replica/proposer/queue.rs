@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use kelp_raft::{
-    BatchNumber, Boot, COMMAND_BYTES_MAX, EntryBuilder, EntryOutcome, SendPermit, SubBatch,
-    SubBatchId,
+use kelp_raft::SendPermit;
+use kelp_state::{
+    BatchNumber, Boot, COMMAND_BYTES_MAX, EntryBuilder, EntryOutcome, SubBatch, SubBatchId,
 };
 use tokio::sync::oneshot;
 

@@ -15,8 +15,9 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{BusError, NodeId, PeerBus, PeerClass};
+use kelp_raft::{BusError, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::NodeId;
 
 use super::gather::Gather;
 use super::holds::Pacer;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Buf;
-use kelp_raft::{
+use kelp_seams::{Executor, blocking};
+use kelp_state::{
     CommandReply, Deadline, LogIndex, Operation, ReplyStatus, SWEEP_KEYS_MAX, StateError,
 };
-use kelp_seams::{Executor, blocking};
 
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;

@@ -2,10 +2,10 @@
 
 use std::sync::Mutex;
 
-use kelp_raft::{Boot, NodeId};
+use kelp_admin::lock::lock;
+use kelp_state::{Boot, NodeId};
 
 use super::Notice;
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 
 /// Members that are remembered: more than a group may have.

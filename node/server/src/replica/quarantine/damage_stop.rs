@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{Member, NodeId, PeerBus, PeerClass};
+use kelp_raft::{PeerBus, PeerClass};
+use kelp_state::{Member, NodeId};
 use kelp_storage::{Damage, Database, Quarantine};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

@@ -3,8 +3,9 @@
 //! Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{Boot, GroupId, NODE_KIND_FIRST, NodeId};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::{Boot, GroupId, NodeId};
 use kelp_storage::{Damage, DamageKind, Quarantine};
 
 use crate::replica::envelope::{Envelope, MessageError};

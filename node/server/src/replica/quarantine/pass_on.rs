@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{NodeId, PeerClass};
+use kelp_raft::PeerClass;
+use kelp_state::NodeId;
 use tokio::time::sleep;
 
 use super::notice::{self, Notice};

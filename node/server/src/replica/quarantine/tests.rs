@@ -1,8 +1,9 @@
 //! Tests the notice encoding, and that alarms clear when their member returns.
 
 use bytes::Bytes;
-use kelp_raft::{Boot, GroupId, NodeId, PeerRequest};
+use kelp_raft::PeerRequest;
 use kelp_seams::WallMillis;
+use kelp_state::{Boot, GroupId, NodeId};
 use kelp_storage::{Damage, Quarantine};
 use proptest::prelude::*;
 

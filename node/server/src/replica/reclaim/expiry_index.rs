@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::{EXACT_FEATURES, IndexSample, StateError, StateView};
 use kelp_redis::Span;
 use kelp_redis::expiry_index::obsolete::IndexView;
 use kelp_seams::Executor;
+use kelp_state::{EXACT_FEATURES, IndexSample, StateError, StateView};
 
 use crate::base::task;
 use crate::replica::{Replica, maintenance};

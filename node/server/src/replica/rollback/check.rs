@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kelp_raft::{Boot, NodeId};
+use kelp_state::{Boot, NodeId};
 
 use super::position::{DiskPosition, FoundDisk};
 

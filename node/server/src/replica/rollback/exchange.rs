@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt};
-use kelp_raft::{
-    Boot, BusError, GroupId, HandleError, NodeId, PeerBus, PeerClass, Raft, SendPermit,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, Raft, SendPermit};
 use kelp_seams::{Clock, Executor, mutant};
+use kelp_state::{Boot, GroupId, NodeId};
 use kelp_storage::{Damage, DamageKind, Database, LogPosition, StorageError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -21,7 +21,6 @@ use super::check::{PositionReport, StartCheck, Verdict};
 use super::memory::PeerPositions;
 use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::replica::envelope::MessageError;
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
-use kelp_raft::{Boot, DatabaseId, NodeId};
 use kelp_seams::ColdCollect;
+use kelp_state::{Boot, DatabaseId, NodeId};
 use kelp_storage::{EntryTerm, LogIndex, LogPosition, Vfs, VfsFile};
 use sha2::{Digest, Sha256};
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
-use kelp_raft::{BusError, NodeId, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{BusError, PeerBus, PeerClass, SendPermit};
+use kelp_state::NodeId;
 use tokio::sync::watch;
 
 /// Closed at first, and opened once.

@@ -4,15 +4,15 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{DatabaseId, NodeId};
+use kelp_admin::lock::lock;
 use kelp_seams::Executor;
+use kelp_state::{DatabaseId, NodeId};
 use kelp_storage::Vfs;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::file::{Known, NODES_MAX, PeersFile};
 use super::position::DiskPosition;
-use crate::base::lock::lock;
 
 /// Save interval. Bounds the updates that a power loss discards; each save costs a sync.
 const SAVE_EVERY: Duration = Duration::from_secs(1);

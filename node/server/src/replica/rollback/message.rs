@@ -1,8 +1,9 @@
 //! The peer message that exchanges disk positions. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{Boot, GroupId, NODE_KIND_FIRST};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::{Boot, GroupId};
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
 
 use super::position::DiskPosition;

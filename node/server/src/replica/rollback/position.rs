@@ -1,6 +1,7 @@
 //! Disk positions, and the comparison that detects a rollback.
 
-use kelp_raft::{Boot, DiskEnd};
+use kelp_raft::DiskEnd;
+use kelp_state::Boot;
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
 
 /// The durable progress of a node's disk. It never decreases if the disk keeps synced data.

@@ -3,9 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard};
 
+use kelp_admin::lock::lock;
 use serde::{Deserialize, Serialize};
-
-use crate::base::lock::lock;
 
 /// Enough to find the applications.
 const CLIENT_COUNT_MAX: usize = 32;

@@ -5,16 +5,15 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::access::Credential;
-use kelp_raft::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardMap};
-use kelp_raft::{
-    BusError, Command, GroupId, NodeId, PeerClass, ReplyStatus, SHARD_FEATURES, SendPermit,
-};
+use kelp_admin::lock::lock;
+use kelp_raft::{BusError, PeerClass, SendPermit};
+use kelp_state::access::Credential;
+use kelp_state::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardMap};
+use kelp_state::{Command, GroupId, NodeId, ReplyStatus, SHARD_FEATURES};
 use tokio::time::timeout;
 
 use super::message::{self, Request};
 use super::{ShardReport, Shards};
-use crate::base::lock::lock;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 use crate::replica::proposer::own_write::QueuedWrite;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::{FIRST_SHARD, ShardState, Split};
-use kelp_raft::{GroupId, LogIndex, Member, MemberChange, MemberError, NodeId, RaftStatus};
+use kelp_raft::{MemberChange, MemberError, RaftStatus};
+use kelp_state::shard::{FIRST_SHARD, ShardState, Split};
+use kelp_state::{GroupId, LogIndex, Member, NodeId};
 use tokio::time::Instant;
 
 use super::calls::COMMAND_TIME_MAX;

@@ -1,13 +1,13 @@
 //! The peer message `shards`. Format: docs/formats/shards.md.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::access::Credential;
-use kelp_raft::shard::{ShardCommand, SharedTable};
-use kelp_raft::{
-    Command, CommandRef, GroupId, LogIndex, NODE_KIND_FIRST, Revision, decode_replies,
-    encode_replies,
-};
+use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
+use kelp_state::access::Credential;
+use kelp_state::shard::{ShardCommand, SharedTable};
+use kelp_state::{
+    Command, CommandRef, GroupId, LogIndex, Revision, decode_replies, encode_replies,
+};
 
 use super::ShardReport;
 use crate::replica::envelope::{Envelope, MessageError};
@@ -170,7 +170,8 @@ pub(crate) fn decode_all(bytes: &Bytes) {
 
 #[cfg(test)]
 mod tests {
-    use kelp_raft::{CommandReply, Operation, PeerRequest};
+    use kelp_raft::PeerRequest;
+    use kelp_state::{CommandReply, Operation};
 
     use super::*;
     use crate::golden;

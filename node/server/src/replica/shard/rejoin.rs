@@ -8,15 +8,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kelp_raft::shard::{FIRST_SHARD, ShardCommand, ShardState, SharedTable};
-use kelp_raft::{GroupId, NodeId, PeerClass};
+use kelp_admin::lock::lock;
+use kelp_raft::PeerClass;
+use kelp_state::shard::{FIRST_SHARD, ShardCommand, ShardState, SharedTable};
+use kelp_state::{GroupId, NodeId};
 use tokio::time::sleep;
 
 use super::calls::COMMAND_TIME_MAX;
 use super::message::{self, Newer, Request, Versions};
 use super::upkeep::PERIOD;
 use super::{ShardError, Shards};
-use crate::base::lock::lock;
 
 /// The nodes through which a shard rejoins. Its own map may name none that still exists.
 #[derive(Default)]

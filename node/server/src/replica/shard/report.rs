@@ -7,14 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::{ShardState, SharedTable};
-use kelp_raft::{HandleError, LogIndex, NodeId, Revision};
+use kelp_admin::lock::lock;
+use kelp_raft::HandleError;
+use kelp_state::shard::{ShardState, SharedTable};
+use kelp_state::{LogIndex, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
 use super::Shards;
 use super::calls::COMMAND_TIME_MAX;
 use super::message::{self, Request};
-use crate::base::lock::lock;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// A leader that was silent for longer does not count: a few elections.

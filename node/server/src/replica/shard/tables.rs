@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::access::Credential;
-use kelp_raft::shard::{FIRST_SHARD, SLOT_END, ShardCommand, ShardState, SharedTable};
-use kelp_raft::{Command, GroupId, Revision};
 use kelp_seams::mutant;
+use kelp_state::access::Credential;
+use kelp_state::shard::{FIRST_SHARD, SLOT_END, ShardCommand, ShardState, SharedTable};
+use kelp_state::{Command, GroupId, Revision};
 use tokio::time::{Instant, sleep};
 
 use super::upkeep::{FOLLOWER_DELAY, PERIOD};

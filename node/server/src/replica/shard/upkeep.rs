@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardState};
-use kelp_raft::{GroupId, LogIndex, MemberChange, NodeId, Role};
+use kelp_admin::lock::lock;
+use kelp_raft::{MemberChange, Role};
 use kelp_seams::mutant;
+use kelp_state::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardState};
+use kelp_state::{GroupId, LogIndex, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::calls::COMMAND_TIME_MAX;
 use super::copy::{Copying, Obstacle};
 use super::{ShardError, Shards};
-use crate::base::lock::lock;
 use crate::base::task;
 use crate::replica::maintenance;
 

@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use kelp_admin::certs::{is_internal_name, summarize_der};
+use kelp_admin::lock::lock;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -21,8 +23,6 @@ use super::issuer::Chain;
 use super::snapshot::{Party, Snapshot, Verified};
 use super::{ClientAuth, RefusedClient, TlsMaterial};
 use crate::base::closing;
-use crate::base::lock::lock;
-use crate::security::certs::{is_internal_name, summarize_der};
 
 /// The TLS settings of a listening port.
 #[derive(Clone)]

@@ -1,10 +1,9 @@
 //! What the check of rights needs from a client's verified certificate.
 
+use kelp_admin::certs::Identity;
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
-
-use crate::security::certs::Identity;
 
 /// The certificate that a client has presented.
 #[derive(Clone, Debug, PartialEq, Eq)]

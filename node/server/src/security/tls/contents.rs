@@ -3,6 +3,9 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use kelp_admin::certs::layout::REVOCATION_LIST_FILE;
+use kelp_admin::certs::revocation_lists::{RevocationLists, Signers};
+use kelp_admin::certs::{AUTHORITY_CERTIFICATE_FILE, CertificateSummary, pem, summarize_der};
 use rustls::InconsistentKeys;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::PrivateKeyDer;
@@ -10,9 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::sign::CertifiedKey;
 
 use super::{FileTexts, Issuer, TlsError};
-use crate::security::certs::layout::REVOCATION_LIST_FILE;
-use crate::security::certs::revocation_lists::{RevocationLists, Signers};
-use crate::security::certs::{AUTHORITY_CERTIFICATE_FILE, CertificateSummary, pem, summarize_der};
 
 /// The most CAs in one file. A handshake lists their names, which must fit into 64 KiB.
 const LISTED_MAX: usize = 200;

@@ -3,7 +3,9 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::certs::{Identity, node_name, summarize_der};
+use kelp_admin::lock::lock;
+use kelp_state::{ClusterId, NodeId};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
@@ -20,8 +22,6 @@ use tokio_rustls::client::TlsStream;
 use super::TlsMaterial;
 use super::issuer::{Chain, Side};
 use super::snapshot::{Party, Snapshot, Verified};
-use crate::base::lock::lock;
-use crate::security::certs::{Identity, node_name, summarize_der};
 
 /// The dialled node belongs to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

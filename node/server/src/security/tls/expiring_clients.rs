@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use kelp_admin::certs::expiry::{Expiry, in_words};
+use kelp_admin::lock::lock;
 use kelp_seams::WallMillis;
 
 use super::snapshot::Verified;
-use crate::base::lock::lock;
-use crate::security::certs::expiry::{Expiry, in_words};
 
 const DAY_MILLIS: u64 = 86_400_000;
 

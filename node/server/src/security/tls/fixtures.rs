@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kelp_admin::certs::{Authority, Bundle, pem};
 pub(crate) use kelp_admin::testing::certs::{
     CLUSTER, START, authority, client_bundle, clock, clock_at, node_bundle,
 };
@@ -10,7 +11,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::{SeamTime, TlsMaterial, default_provider};
-use crate::security::certs::{Authority, Bundle, pem};
 
 pub(crate) fn material(bundle: &Bundle) -> TlsMaterial {
     TlsMaterial::from_bundle(bundle, default_provider(), clock()).unwrap()

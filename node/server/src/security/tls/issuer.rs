@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kelp_admin::certs::{CertificateSummary, pem, summarize_der};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -10,7 +11,6 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
 use super::unix_time;
-use crate::security::certs::{CertificateSummary, pem, summarize_der};
 
 /// A certificate and the intermediates that came with it.
 #[derive(Clone, Copy)]

@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::Context;
 
 use futures_util::task::AtomicWaker;
-use kelp_raft::access::SerialId;
+use kelp_admin::lock::lock;
+use kelp_state::access::SerialId;
 use rustls::CertificateError;
 
 use super::TlsMaterial;
 use super::snapshot::{Snapshot, Verified};
-use crate::base::lock::lock;
 
 /// The certificate of one connection. The connection's stream owns it.
 #[derive(Debug)]

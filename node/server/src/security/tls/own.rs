@@ -4,16 +4,16 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use kelp_admin::certs::BundleKind;
+use kelp_admin::certs::layout::DirectoryFiles;
 use kelp_client::Tls;
-use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::Clock;
+use kelp_state::{ClusterId, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::client::TlsStream;
 
 use super::dialling::ExpectedNode;
 use super::{FileTexts, TlsError, TlsMaterial, Upkeep, default_provider};
-use crate::security::certs::BundleKind;
-use crate::security::certs::layout::DirectoryFiles;
 
 /// Connects to the node that owns a bundle.
 pub struct OwnTls {

@@ -6,7 +6,8 @@
 
 use std::io;
 
-use kelp_raft::{ClusterId, NodeId};
+use kelp_admin::certs::{CertificateSummary, Identity, node_name, summarize_der};
+use kelp_state::{ClusterId, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsStream;
 
@@ -16,7 +17,6 @@ use super::issuer::Side;
 use super::port::ONLY_TLS13;
 use super::snapshot::{Party, Verified};
 use super::{ClientAuth, Sniffed, TlsError, TlsMaterial};
-use crate::security::certs::{CertificateSummary, Identity, node_name, summarize_der};
 use crate::security::link_secret::LinkSecret;
 
 /// ALPN of the peer protocol, so that no other TLS service is mistaken for a peer.

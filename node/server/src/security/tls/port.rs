@@ -4,6 +4,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use kelp_admin::certs::Identity;
 use kelp_client::BoxStream;
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
@@ -14,7 +15,6 @@ use super::accepting::Acceptor;
 use super::snapshot::{Party, Verified};
 use super::{ClientCertificate, FirstByte, RefusedClient, Sniffed, TlsError, TlsMaterial, sniff};
 use crate::base::closing;
-use crate::security::certs::Identity;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 pub(super) static ONLY_TLS13: &[&SupportedProtocolVersion] = &[&TLS13];

@@ -4,16 +4,14 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use kelp_admin::certs::layout::{DirectoryFiles, REVOCATION_LIST_FILE};
+use kelp_admin::certs::{Authority, Bundle, BundleKind, CertificateSummary, Identity, node_name};
+use kelp_admin::lock::lock;
 use kelp_seams::Clock;
 use tokio::sync::Notify;
 
 use super::contents::{Certified, Contents};
 use super::{Snapshot, TlsError, TlsMaterial, default_provider};
-use crate::base::lock::lock;
-use crate::security::certs::layout::{DirectoryFiles, REVOCATION_LIST_FILE};
-use crate::security::certs::{
-    Authority, Bundle, BundleKind, CertificateSummary, Identity, node_name,
-};
 
 /// Where a node's certificates are, and whether it renews them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,9 +6,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kelp_raft::NodeId;
-use kelp_raft::access::{SerialId, Trust};
+use kelp_admin::certs::expiry::Expiry;
+use kelp_admin::certs::{CertificateSummary, Identity, summarize_der};
 use kelp_seams::{ColdSort, WallMillis};
+use kelp_state::NodeId;
+use kelp_state::access::{SerialId, Trust};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error};
@@ -16,8 +18,6 @@ use rustls::{CertificateError, Error};
 use super::contents::Contents;
 use super::issuer::{self, Chain, Issuer, Side};
 use super::unix_time;
-use crate::security::certs::expiry::Expiry;
-use crate::security::certs::{CertificateSummary, Identity, summarize_der};
 
 /// The replicated state that bears on certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

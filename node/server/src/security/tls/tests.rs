@@ -1,6 +1,7 @@
+use kelp_admin::certs::{Authority, Identity, NodeRequest, read_public, summarize_der};
 use kelp_client::BoxStream;
-use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{ManualClock, SeededRng};
+use kelp_state::{ClusterId, NodeId};
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
@@ -8,7 +9,6 @@ use super::fixtures::{
     CLUSTER, START, authority, client_bundle, client_config, clock, clock_at, material, node_bundle,
 };
 use super::*;
-use crate::security::certs::{Authority, Identity, NodeRequest, read_public, summarize_der};
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 mod files;

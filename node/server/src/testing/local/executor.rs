@@ -3,13 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_seams::{
     BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next, Step, SteppedExecutor,
 };
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::base::lock::lock;
 use crate::base::task;
 
 /// Work that can be held.

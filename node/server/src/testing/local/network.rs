@@ -9,11 +9,10 @@ use std::task::{Context, Poll, Waker};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Datagrams, Listener, Transport};
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf};
 use tokio::sync::mpsc;
-
-use crate::base::lock::lock;
 
 /// The buffer size of a connection, per direction.
 const STREAM_BYTES: usize = 64 << 10;

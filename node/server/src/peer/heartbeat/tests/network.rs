@@ -7,11 +7,10 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kelp_admin::lock::lock;
 use kelp_client::{BoxStream, Datagrams, Listener, Transport};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::mpsc;
-
-use crate::base::lock::lock;
 
 /// Capacity of a socket's receive buffer, in datagrams.
 pub(super) const HELD_MAX: usize = 256;

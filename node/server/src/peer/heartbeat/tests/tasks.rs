@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kelp_admin::lock::lock;
 use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_wire::{HeartbeatKeyId, MAGIC, Reading, encode_telemetry};
 use tokio::task::JoinHandle;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep};
 
 use super::network::{Network, TestTransport};
 use super::*;
-use crate::base::lock::lock;
 use crate::peer::heartbeat::host::{HeartbeatHost, HostSample};
 use crate::peer::heartbeat::{
     HeartbeatParts, HeartbeatState, Heartbeats, PeerLiveness, RefusedHeartbeat, TelemetryMode,

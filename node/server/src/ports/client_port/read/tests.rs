@@ -3,8 +3,8 @@
 use std::ops::Bound;
 use std::path::Path;
 
-use kelp_raft::{GroupId, ScanRange, StateKey, StateReader};
 use kelp_seams::{Monotonic, SeededRng, SystemClock, ThreadExecutor};
+use kelp_state::{GroupId, ScanRange, StateKey, StateReader};
 use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, WriteBatch};
 use kelp_wire::{DecodeResponse, FrameLimits, Opcode, RequestId, ScanEntries, decode_response};
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::acl::{Action, Rights};
 use kelp_redis::rdb::{DataKinds, Selection};
 use kelp_wire::Status;
@@ -12,7 +13,6 @@ use tokio::time::timeout;
 use super::request::deadline_of;
 use super::{Job, Refusal, RequestMark};
 use crate::access::{AccessError, Actor};
-use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::ports::client_port::answer;
 use crate::ports::connections::caller::Caller;

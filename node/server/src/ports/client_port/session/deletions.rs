@@ -1,10 +1,10 @@
 //! Audit logging of bulk deletes.
 
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_wire::{Operation, Operations};
 
 use super::RequestMark;
 use crate::access::{AccessGate, describe_range_deletion};
-use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::admission::KEYS_MANY;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{DATABASE_COUNT, Error, PARTS_FEATURES, Request, restore_step};
+use kelp_state::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{RequestMark, Session};

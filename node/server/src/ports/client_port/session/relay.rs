@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::{Coverage, Served, SharedTable, Target, origin_of};
-use kelp_raft::{GroupId, Raft};
+use kelp_raft::Raft;
 use kelp_redis::command::Command;
+use kelp_state::GroupId;
+use kelp_state::shard::{Coverage, Served, SharedTable, Target, origin_of};
 use kelp_wire::{Request, RequestId, RespVersion, ResponseHeader, SessionAction, Status};
 
 use super::{Replies, RequestMark, SessionLane};

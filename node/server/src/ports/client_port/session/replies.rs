@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::StateError;
+use kelp_state::StateError;
 use kelp_wire::{FrameError, RequestId, ResponseFields, Status, encode_error};
 
 use super::RequestMark;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::access::CREDENTIAL_BYTES;
-use kelp_raft::{
+use kelp_state::access::CREDENTIAL_BYTES;
+use kelp_state::{
     CommandHead, LogIndex, OWN_COMMANDS_FEATURES, OperationRef, REDIS_FEATURES, SIZES_FEATURES,
     command_bytes_max,
 };

@@ -4,17 +4,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::SharedTable;
-use kelp_raft::{Operation, ReplyStatus};
+use kelp_admin::lock::lock;
 use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
 use kelp_redis::{Reply, Request};
+use kelp_state::shard::SharedTable;
+use kelp_state::{Operation, ReplyStatus};
 use kelp_wire::{RespVersion, Scan, Status, WriteOptions};
 
 use super::replies::scan_refusal;
 use super::request::deadline_of;
 use super::{DeletionAudit, Job, Refusal, RequestMark, redis, translate};
-use crate::base::lock::lock;
 use crate::ports::admission::bulk_delete;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::{add_entry, put_frame};

@@ -2,7 +2,7 @@
 //!
 //! The lists of a request that was decoded are within the limits of the log, too.
 
-use kelp_raft::{Batch, BatchBuilder, CommandIdentity, Expiry, Transaction, TransactionBuilder};
+use kelp_state::{Batch, BatchBuilder, CommandIdentity, Expiry, Transaction, TransactionBuilder};
 use kelp_wire::{Operation, Operations};
 
 use crate::ports::shard::operation_of_step;

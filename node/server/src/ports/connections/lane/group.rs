@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use bytes::BytesMut;
-use kelp_raft::access::Credential;
 use kelp_seams::Monotonic;
+use kelp_state::access::Credential;
 
 use super::{Footprint, Lane, LaneRefusal, ReadJob, Submitted, ticket_for};
 use crate::replica::proposer::GroupHead;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_raft::StateError;
+use kelp_state::StateError;
 
 use crate::ports::connections::Share;
 use crate::ports::connections::mailbox::{Completion, Mailbox, ServedRead};

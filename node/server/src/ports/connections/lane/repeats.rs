@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use kelp_raft::{StampMillis, StateView};
+use kelp_state::{StampMillis, StateView};
 
 use super::{Footprint, ReadJob};
 

@@ -1,6 +1,6 @@
 //! The outcomes and refusal reasons that a lane reports.
 
-use kelp_raft::StateError;
+use kelp_state::StateError;
 
 use crate::ports::connections::mailbox::ServedRead;
 use crate::replica::proposer::outbox::WriteOutcome;

@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_raft::{StateError, StateView};
 use kelp_seams::Monotonic;
+use kelp_state::{StateError, StateView};
 use kelp_wire::Status;
 use slab::Slab;
 

@@ -3,8 +3,8 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use kelp_raft::NodeId;
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
+use kelp_state::NodeId;
 use kelp_wire::{Scan, ScanBound, key_after_prefix};
 
 use super::cursor::Cursor;

@@ -13,7 +13,7 @@
 //! cursor replaces the prefix in the request, derives its lower bound from it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::NodeId;
+use kelp_state::NodeId;
 
 use crate::ports::connections::EPOCH;
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kelp_raft::{Boot, StateView};
 use kelp_seams::Monotonic;
+use kelp_state::{Boot, StateView};
 
 /// How long a scan may take for all of its pages.
 const AGE_MAX: Duration = Duration::from_mins(1);

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kelp_raft::shard::Served;
-use kelp_raft::{CachedRequest, EXACT_FEATURES, LogIndex, StateError, StateView};
 use kelp_redis::{Blocked, Overlay, Reply};
+use kelp_state::shard::Served;
+use kelp_state::{CachedRequest, EXACT_FEATURES, LogIndex, StateError, StateView};
 
 use super::queues::{Changed, Waiter};
 use super::{Call, RedisContext, purpose};

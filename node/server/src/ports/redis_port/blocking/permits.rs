@@ -9,8 +9,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use kelp_raft::CommandIdentity;
 use kelp_seams::mutant;
+use kelp_state::CommandIdentity;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

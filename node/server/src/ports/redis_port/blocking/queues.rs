@@ -11,16 +11,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::Change;
+use kelp_admin::lock::lock;
 use kelp_redis::Blocked;
 use kelp_seams::mutant;
+use kelp_state::Change;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::line::Line;
 use super::offers::{COUNT_MAX, Offer};
 use super::{Call, Client, Executed, Key, Permits};
-use crate::base::lock::lock;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::registry::WAIT_MAX;
 

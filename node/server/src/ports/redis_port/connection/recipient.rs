@@ -4,17 +4,17 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::Revision;
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::acl::Rights;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::subscribers::Topic;
 use kelp_redis::table::Flag;
 use kelp_seams::Monotonic;
+use kelp_state::Revision;
 use kelp_wire::RespVersion;
 
 use super::login::Login;
-use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::node::clients::{Client, Delivery};
 use crate::ports::redis_port::node::parameters::Local;

@@ -4,12 +4,12 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::access::{AccessTable, Credential, User};
 use kelp_redis::acl::{Action, CATEGORIES, Denial, MissingRight, Rights, Selector, in_category};
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
 use kelp_redis::{DATABASE_COUNT, Reply};
+use kelp_state::access::{AccessTable, Credential, User};
 
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
 use crate::ports::connections::VisibleKeys;

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
-use kelp_raft::Revision;
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
+use kelp_state::Revision;
 use kelp_wire::RespVersion;
 use tokio::sync::{Notify, oneshot};
 
-use crate::base::lock::lock;
 use crate::observe::MemoryMetrics;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};

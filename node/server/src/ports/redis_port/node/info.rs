@@ -7,19 +7,20 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
-use kelp_raft::{LogIndex, NodeId, Role};
+use kelp_admin::certs::pem::hexadecimal;
+use kelp_admin::lock::lock;
+use kelp_raft::Role;
 use kelp_redis::Reply;
 use kelp_redis::arguments::is;
+use kelp_state::access::Credential;
+use kelp_state::{LogIndex, NodeId};
 use sha2::{Digest, Sha256};
 
 use super::acl::rights_of;
 use super::saves::{backup_status, last_save};
-use crate::base::lock::lock;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::shard_health::Health;
-use crate::security::certs::pem::hexadecimal;
 use counts::{counter_lines, keyspace_lines, known_estimate, rate_lines, wait_for_estimate};
 
 pub(crate) use counts::{InfoCounts, sample_rates};

@@ -9,18 +9,19 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
-use kelp_raft::{SyncMode, SyncModeError, value_bytes_max};
+use kelp_admin::lock::lock;
+use kelp_admin::logs::AUDIT_TARGET;
+use kelp_raft::{SyncMode, SyncModeError};
 use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::{memory_value, refusal};
 use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
+use kelp_state::value_bytes_max;
 use kelp_wire::RespVersion;
 
 use super::acl::{authorize, set_user};
 use crate::access::Actor;
-use crate::base::lock::lock;
-use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Effect, Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;

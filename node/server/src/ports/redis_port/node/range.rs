@@ -6,11 +6,11 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use kelp_raft::shard::Target;
-use kelp_raft::{Revision, StateError, StateView};
 use kelp_redis::own::range::RangeQuery;
 use kelp_redis::own::{KeyState, revision_reply};
 use kelp_redis::{Kind, Reply, Request};
+use kelp_state::shard::Target;
+use kelp_state::{Revision, StateError, StateView};
 use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry, WithoutValue};
 
 use super::NodeCall;

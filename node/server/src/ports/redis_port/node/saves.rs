@@ -1,12 +1,12 @@
 //! BGSAVE and LASTSAVE, which are about the backups that the cluster takes itself.
 
 use bytes::Bytes;
+use kelp_admin::status_report::ReportedBackups;
 use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 
 use super::acl::access_error;
 use crate::access::Actor;
-use crate::observe::status_report::ReportedBackups;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::services::backup::check_backup;

@@ -18,15 +18,15 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::join;
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, NodeId, OPERATION_FEATURES, RELAY_FEATURES};
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId, OPERATION_FEATURES, RELAY_FEATURES};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use crate::base::lock::lock;
 use crate::ports::redis_port::node::clients::Client;
 use crate::ports::redis_port::peers::call_since;
 use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};

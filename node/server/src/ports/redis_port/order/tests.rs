@@ -1,7 +1,7 @@
 //! A model of a connection around [`Order`], in which each part works at any speed.
 
 use bytes::BytesMut;
-use kelp_raft::GroupId;
+use kelp_state::GroupId;
 use proptest::prelude::*;
 
 use super::*;

@@ -2,15 +2,15 @@
 //!
 //! `kelp_redis::opcode` reads their arguments. This module makes the log operations of them.
 
-use kelp_raft::access::check_operation;
-use kelp_raft::{
-    COMMAND_BYTES_MAX, ConditionRef, Expiry, KEY_BYTES_MAX, OperationRef, StampMillis,
-    VALUE_BYTES_MAX, value_bytes_max,
-};
 use kelp_redis::Settings;
 use kelp_redis::acl::Action;
 use kelp_redis::opcode::{KeyOpcode, KeyWrite, Ttl};
 use kelp_redis::route::Opcode;
+use kelp_state::access::check_operation;
+use kelp_state::{
+    COMMAND_BYTES_MAX, ConditionRef, Expiry, KEY_BYTES_MAX, OperationRef, StampMillis,
+    VALUE_BYTES_MAX, value_bytes_max,
+};
 use kelp_wire::RespArguments;
 
 use super::facts::Facts;
@@ -208,11 +208,11 @@ mod tests {
         let put = |key, value| {
             size_failure(
                 &OperationRef::put(key, value),
-                kelp_raft::SIZES_FEATURES - 1,
+                kelp_state::SIZES_FEATURES - 1,
             )
         };
         assert_eq!(
-            size_failure(&OperationRef::put(b"k", &value), kelp_raft::SIZES_FEATURES),
+            size_failure(&OperationRef::put(b"k", &value), kelp_state::SIZES_FEATURES),
             None
         );
         assert_eq!(put(&key[1..], &value[1..]), None);

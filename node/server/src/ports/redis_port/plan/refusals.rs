@@ -1,7 +1,6 @@
 //! The commands that a connection, a port or the cluster does not take now.
 
 use bytes::Bytes;
-use kelp_raft::{MIGRATION_FEATURES, OperationRef, REDIS_FEATURES};
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::own::once;
@@ -10,6 +9,7 @@ use kelp_redis::route::{
 };
 use kelp_redis::shard::Violation;
 use kelp_redis::table::Flag;
+use kelp_state::{MIGRATION_FEATURES, OperationRef, REDIS_FEATURES};
 use kelp_wire::Status;
 
 use super::facts::{Facts, NodeFacts};

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::Revision;
-use kelp_raft::access::Credential;
-use kelp_raft::shard::Target;
 use kelp_redis::{Reply, Request};
+use kelp_state::Revision;
+use kelp_state::access::Credential;
+use kelp_state::shard::Target;
 use tokio::sync::watch;
 
 use super::SentPop;
@@ -239,7 +239,7 @@ async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> 
 
 fn was_not_executed(outcome: &WriteOutcome) -> bool {
     match outcome {
-        WriteOutcome::Done { reply, .. } => reply.status == kelp_raft::ReplyStatus::TryAgain,
+        WriteOutcome::Done { reply, .. } => reply.status == kelp_state::ReplyStatus::TryAgain,
         WriteOutcome::NotExecuted(_) => true,
         WriteOutcome::Executed | WriteOutcome::Unknown => false,
     }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use kelp_raft::access::Credential;
 use kelp_redis::Request;
 use kelp_seams::mutant;
+use kelp_state::access::Credential;
 
 use super::inverse::{has_elements, has_strings};
 use crate::ports::redis_port::execute::Call;

@@ -67,8 +67,8 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use kelp_raft::access::Credential;
     use kelp_redis::Request;
+    use kelp_state::access::Credential;
     use kelp_wire::RespVersion;
 
     use super::*;

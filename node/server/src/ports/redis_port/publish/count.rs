@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::shard::PublishCount;
-use kelp_raft::{GroupId, RELAY_FEATURES, Revision, Role, StateView};
+use kelp_admin::lock::lock;
+use kelp_raft::Role;
 use kelp_redis::Reply;
 use kelp_seams::mutant;
+use kelp_state::shard::PublishCount;
+use kelp_state::{GroupId, RELAY_FEATURES, Revision, StateView};
 use tokio::time::{sleep, timeout};
 
 use super::{RETRY_PAUSE, peer_streams};
-use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
 
 /// How often a leader checks for a new map or feature version. It sees a new term at once.

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::shard::PublishCount;
-use kelp_raft::{GroupId, NodeId, Revision};
+use kelp_admin::lock::lock;
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::shard::PublishCount;
+use kelp_state::{GroupId, NodeId, Revision};
 
 use super::{BACKLOG_BYTES_MAX, EntryPart, bytes_of};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::ports::redis_port::Registry;
 use crate::ports::redis_port::subscriptions::Message;

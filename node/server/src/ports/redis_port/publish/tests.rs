@@ -1,8 +1,9 @@
 //! A stream of messages over a link that loses batches and acknowledgements.
 
-use kelp_raft::{GroupId, PeerReply};
+use kelp_raft::PeerReply;
 use kelp_redis::subscribers::Topic;
 use kelp_seams::ManualClock;
+use kelp_state::GroupId;
 use kelp_wire::RespVersion;
 
 use super::*;

@@ -12,12 +12,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::Target;
-use kelp_raft::{CommandIdentity, ReplyStatus, Revision};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Opcode, Route};
 use kelp_redis::table::Flag;
 use kelp_seams::mutant;
+use kelp_state::shard::Target;
+use kelp_state::{CommandIdentity, ReplyStatus, Revision};
 use kelp_wire::{RespEncoder, RespVersion};
 
 use crate::ports::failure::{Failure, Result};

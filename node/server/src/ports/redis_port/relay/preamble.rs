@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
-use kelp_raft::CommandIdentity;
+use kelp_state::CommandIdentity;
 use kelp_wire::{RespEncoder, RespVersion};
 
 use crate::ports::redis_port::execute::Call;
@@ -127,7 +127,7 @@ impl Numbers {
 
 #[cfg(test)]
 mod tests {
-    use kelp_raft::SessionId;
+    use kelp_state::SessionId;
 
     use super::*;
 

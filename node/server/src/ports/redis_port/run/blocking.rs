@@ -15,10 +15,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{CommandReply, RELEASE_0_3_FEATURES, ReplyStatus};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Pop, Route, ServerCommand};
 use kelp_redis::table::{Flag, Keys};
+use kelp_state::{CommandReply, RELEASE_0_3_FEATURES, ReplyStatus};
 use tokio::sync::oneshot;
 
 use super::log::Log;

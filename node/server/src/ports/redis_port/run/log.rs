@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{OperationRef, ReplyStatus, copy_step, is_digest};
+use kelp_raft::copy_step;
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property, Staging};
 use kelp_redis::route::Pop;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::{Flag, Keys};
+use kelp_state::{OperationRef, ReplyStatus, is_digest};
 
 use super::incoming::Incoming;
 use super::parts::Parts;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
 use kelp_redis::command::{Command, Property};
@@ -19,7 +20,6 @@ use kelp_redis::table::Flag;
 use kelp_wire::RespEncoder;
 
 use super::parts::Parts;
-use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::messages::send_messages_first;

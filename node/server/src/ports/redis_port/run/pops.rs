@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{ReplyStatus, Revision, is_digest};
 use kelp_seams::{ColdCollect, Monotonic};
+use kelp_state::{ReplyStatus, Revision, is_digest};
 
 use super::parts::Parts;
 use crate::ports::failure::Result;

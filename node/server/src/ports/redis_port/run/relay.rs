@@ -19,12 +19,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::GroupId;
-use kelp_raft::shard::{Coverage, Target};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Route};
 use kelp_redis::table::Flag;
 use kelp_seams::mutant;
+use kelp_state::GroupId;
+use kelp_state::shard::{Coverage, Target};
 
 use super::blocking::block;
 use super::incoming::Incoming;

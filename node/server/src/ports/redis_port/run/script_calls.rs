@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::MIGRATION_FEATURES;
 use kelp_redis::ScriptCalls;
 use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
+use kelp_state::MIGRATION_FEATURES;
 
 use super::parts::Parts;
 use crate::ports::failure::{Effect, Result};

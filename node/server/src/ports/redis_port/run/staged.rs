@@ -7,12 +7,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::CachedRequest;
 use kelp_redis::command::{Command, Staging};
 use kelp_redis::rdb::bytes_of_one_part;
 use kelp_redis::route::Route;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::{Overlay, Reply};
+use kelp_state::CachedRequest;
 
 use super::log::hand_to_log;
 use super::parts::Parts;

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::command_bytes_max;
-use kelp_raft::shard::Target;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, NodeCommand, Route, TransactionCommand};
 use kelp_redis::shard::check_transaction;
 use kelp_redis::table::Flag;
 use kelp_redis::{Reply, Request};
+use kelp_state::command_bytes_max;
+use kelp_state::shard::Target;
 
 use super::log::hand_to_log;
 use super::node::NodeCommands;

@@ -11,14 +11,14 @@ mod scripts;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::{Coverage, Target};
-use kelp_raft::{NotCached, StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::command::Command;
 use kelp_redis::route::Route;
 use kelp_redis::table::Flag;
 use kelp_redis::{Lookups, Reply, Request};
+use kelp_state::shard::{Coverage, Target};
+use kelp_state::{NotCached, StateError, StateView};
 use kelp_wire::{RespEncoder, Status};
 
 use super::incoming::Incoming;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::copy_step;
-use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
+use kelp_state::shard::{Coverage, Served, Target};
 use tokio::sync::oneshot;
 
 use super::dispatch;

@@ -3,8 +3,8 @@
 //! Such a command is dropped as it arrives and then gets an error, so its connection stays usable.
 //! RESTORE has limits of its own, because it must take each reply of DUMP.
 
-use kelp_raft::PARTS_FEATURES;
 use kelp_redis::command::{Command, Staging};
+use kelp_state::PARTS_FEATURES;
 use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
 use super::UNAUTHENTICATED_BYTES_MAX;

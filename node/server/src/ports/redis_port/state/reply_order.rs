@@ -250,8 +250,8 @@ impl ReplyOrder {
 
 #[cfg(test)]
 mod tests {
-    use kelp_raft::access::Credential;
     use kelp_redis::Request;
+    use kelp_state::access::Credential;
     use kelp_wire::RespVersion;
 
     use super::*;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use kelp_raft::KEY_BYTES_MAX;
 use kelp_redis::arguments::{float, integer, is};
 use kelp_redis::command::{Command, Group};
+use kelp_state::KEY_BYTES_MAX;
 use kelp_wire::RespArguments;
 
 use crate::ports::connections::lane::footprint::Footprint;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use kelp_raft::Revision;
 use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is, keyword, next, shown};
+use kelp_state::Revision;
 
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::tracking::prefix_of;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
-use kelp_raft::{Revision, StateError, StateView};
+use kelp_admin::lock::lock;
 use kelp_redis::{Reply, Request, Watch};
 use kelp_seams::mutant;
+use kelp_state::access::Credential;
+use kelp_state::{Revision, StateError, StateView};
 use kelp_wire::RespVersion;
 
-use crate::base::lock::lock;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;

@@ -5,15 +5,15 @@ mod request;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::NodeId;
-use kelp_raft::access::{AccessChange, AccessTable, Authority, Credential, Revocation, SerialId};
+use kelp_admin::certs::{pem, summarize_der};
 use kelp_redis::acl::Action;
+use kelp_state::NodeId;
+use kelp_state::access::{AccessChange, AccessTable, Authority, Credential, Revocation, SerialId};
 use rustls::pki_types::CertificateDer;
 
 use crate::access::{Access, AccessError, Actor};
 use crate::base::task;
 use crate::replica::certificates::{Certificates, Request};
-use crate::security::certs::{pem, summarize_der};
 use crate::security::tls::{Issuer, Snapshot};
 
 pub use request::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Operation, Position, Raft, Relation, StateError};
+use kelp_raft::Raft;
 use kelp_redis::acl::{Action, Rights};
+use kelp_state::{NodeId, Operation, Position, Relation, StateError};
 
 use super::{NodeStanding, Related};
 use crate::access::{Access, AccessError, Actor};

@@ -1,8 +1,8 @@
 //! The JSON of requests about users, and of their replies. Format: `docs/formats/access.md`.
 
-use kelp_raft::DatabaseId;
-use kelp_raft::access::{AccessTable, User};
 use kelp_seams::mutant;
+use kelp_state::DatabaseId;
+use kelp_state::access::{AccessTable, User};
 use serde::{Deserialize, Serialize};
 
 /// A request. It has no `Debug`, because rules hold passwords.

@@ -1,11 +1,11 @@
 //! Raises the revisions of a shard above those of an imported file (ADR 96).
 
-use kelp_raft::{MIGRATION_FEATURES, Operation, RAISED_BASE_MAX, Revision};
+use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_state::{MIGRATION_FEATURES, Operation, RAISED_BASE_MAX, Revision};
 
 use super::nodes::{CLUSTER_TIME_MAX, no_leader, on_disk};
 use crate::access::{Access, AccessError, Actor};
-use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Returns whether they had to be raised.

@@ -4,14 +4,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use kelp_admin::lock::lock;
 use kelp_backup::{NewGeneration, Repository, RepositoryError, TargetEnd, Writer};
 use kelp_client::Client;
-use kelp_raft::Position;
+use kelp_state::Position;
 use kelp_storage::Backup;
 use tokio::time::sleep;
 
 use super::{RemoteCopy, TakeError, Wanted};
-use crate::base::lock::lock;
 
 /// The node is reminded of the copy this often while the target is slow.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,8 +1,8 @@
 //! Serves a pinned state as an RDB file.
 
 use bytes::Bytes;
-use kelp_raft::StateView;
 use kelp_redis::rdb::{RdbOptions, RdbPiece, RdbWriter};
+use kelp_state::StateView;
 
 use super::PIECE_BYTES_MAX;
 use crate::ports::services::shards::rdb_part;

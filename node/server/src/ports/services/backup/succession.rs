@@ -2,8 +2,8 @@
 //!
 //! It may if it continues the same history and still has data (ADR 41).
 
-use kelp_raft::{ClusterId, Lineage, Position, Relation, ScanRange, StateError, StateView};
 use kelp_redis::DATABASE_COUNT;
+use kelp_state::{ClusterId, Lineage, Position, Relation, ScanRange, StateError, StateView};
 use kelp_storage::{Backup, BackupFile, BackupFolder};
 
 /// The reason why the earlier backup is kept.

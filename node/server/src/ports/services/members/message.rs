@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_raft::{EnvelopeError, NODE_KIND_FIRST, PeerReply, PeerRequest};
 use kelp_seams::WallMillis;
+use kelp_state::GroupId;
 use kelp_wire::Status;
 
 use super::Answer;

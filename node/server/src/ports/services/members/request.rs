@@ -1,6 +1,6 @@
 //! The JSON body of the client request `members`. Format: `docs/formats/wire.md`.
 
-use kelp_raft::Member;
+use kelp_state::Member;
 use serde::{Deserialize, Serialize};
 
 use super::REQUEST_BYTES_MAX;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::MapChange;
-use kelp_raft::{LogIndex, MemberChange, MemberChanged, MemberError, NodeId};
+use kelp_raft::{MemberChange, MemberChanged, MemberError};
+use kelp_state::shard::MapChange;
+use kelp_state::{LogIndex, NodeId};
 
 use crate::replica::shard::{ShardError, Shards};
 

@@ -1,7 +1,7 @@
 //! Whether a node's state is the part of the cluster that a backup expects.
 
-use kelp_raft::StateView;
-use kelp_raft::shard::{Served, ShardState};
+use kelp_state::StateView;
+use kelp_state::shard::{Served, ShardState};
 use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 
@@ -60,8 +60,8 @@ pub(crate) fn rdb_part(pinned: &StateView) -> Result<Option<Served>, String> {
 
 #[cfg(test)]
 mod tests {
-    use kelp_raft::shard::{FIRST_SHARD, MapChange};
-    use kelp_raft::{GroupId, Member, NodeId};
+    use kelp_state::shard::{FIRST_SHARD, MapChange};
+    use kelp_state::{GroupId, Member, NodeId};
 
     use super::*;
 

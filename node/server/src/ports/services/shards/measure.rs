@@ -4,9 +4,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::{FIRST_SHARD, Shard};
-use kelp_raft::{GroupId, LogIndex, NodeId, Role};
+use kelp_raft::Role;
 use kelp_seams::ColdSort;
+use kelp_state::shard::{FIRST_SHARD, Shard};
+use kelp_state::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

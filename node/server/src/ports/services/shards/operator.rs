@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::RuleChange;
-use kelp_raft::{Operation, ReplyStatus, Revision, SLOT_RULE_FEATURES};
 use kelp_redis::acl::{Action, Denial, Rights};
+use kelp_state::shard::RuleChange;
+use kelp_state::{Operation, ReplyStatus, Revision, SLOT_RULE_FEATURES};
 use serde::{Deserialize, Serialize};
 
 use super::report::{self, SlotRuleReport};

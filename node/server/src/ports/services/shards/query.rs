@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use kelp_raft::{GroupId, Member, NodeId};
 use kelp_redis::acl::{Action, Rights};
 use kelp_redis::cluster::SLOT_COUNT;
+use kelp_state::{GroupId, Member, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::question::Question;

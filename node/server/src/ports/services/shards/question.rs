@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
-use kelp_raft::shard::Members;
+use kelp_state::NodeId;
+use kelp_state::shard::Members;
 use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 

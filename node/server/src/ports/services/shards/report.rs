@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Revision};
+use kelp_state::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 

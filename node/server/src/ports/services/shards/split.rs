@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kelp_raft::shard::{FIRST_SHARD, MapChange, Members, ShardMap, SharedTable};
-use kelp_raft::{GroupId, Member, NodeId, SHARD_FEATURES, SyncMode};
+use kelp_raft::SyncMode;
 use kelp_redis::acl::{Action, Rights};
+use kelp_state::shard::{FIRST_SHARD, MapChange, Members, ShardMap, SharedTable};
+use kelp_state::{GroupId, Member, NodeId, SHARD_FEATURES};
 use tokio::time::{Instant, sleep};
 
 use super::{ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest};

@@ -12,10 +12,10 @@ mod tests;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kelp_raft::NodeId;
-use kelp_raft::shard::Members;
 use kelp_redis::acl::Rights;
 use kelp_seams::ColdSort;
+use kelp_state::NodeId;
+use kelp_state::shard::Members;
 use tokio::time::Instant;
 
 use super::question::Question;

@@ -1,6 +1,6 @@
 //! Round trips and refusals of the forward message.
 
-use kelp_raft::{
+use kelp_state::{
     BatchNumber, Boot, CommandHead, CommandReply, OperationRef, Revision, SubBatchBuilder,
     SubBatchId,
 };

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_raft::{COSTS_FEATURES, EXACT_FEATURES};
+use kelp_admin::lock::lock;
 use kelp_redis::HELD_BYTES_MAX;
 use kelp_seams::Monotonic;
+use kelp_state::{COSTS_FEATURES, EXACT_FEATURES};
 
 use super::Holds;
 use super::account::{Credit, Signals};
 use super::ledger::Ledger;
 use super::unknowns::{Results, Totals, Unread};
-use crate::base::lock::lock;
 use crate::replica::Replica;
 
 /// Writes stop at this fraction above the limit.

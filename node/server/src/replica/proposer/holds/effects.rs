@@ -1,14 +1,14 @@
 //! Reads from the encoded commands of either port what decides whether they wait.
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
-use kelp_raft::{CommandHead, Commands, OperationRef};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::route::Route;
 use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::Flag;
 use kelp_redis::{Request, staged_targets};
+use kelp_state::access::Credential;
+use kelp_state::{CommandHead, Commands, OperationRef};
 
 use super::account::Price;
 

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use kelp_raft::LogIndex;
+use kelp_state::LogIndex;
 
 #[derive(Default)]
 pub(super) struct Ledger {

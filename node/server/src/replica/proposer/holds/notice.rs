@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
-use kelp_raft::{COSTS_FEATURES, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, SendPermit};
 use kelp_seams::Clock;
+use kelp_state::{COSTS_FEATURES, NodeId};
 
 use super::Holds;
 use crate::base::task;

@@ -1,7 +1,7 @@
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{Boot, CommandReply, LogIndex, Operation, ReplyStatus, SubBatchOutcome};
 use kelp_redis::Request;
 use kelp_redis::eviction::key_hash;
+use kelp_state::{Boot, CommandReply, LogIndex, Operation, ReplyStatus, SubBatchOutcome};
 use kelp_wire::RespVersion;
 
 use super::*;

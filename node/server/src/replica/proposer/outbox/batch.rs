@@ -1,8 +1,9 @@
 //! The open sub-batch, which collects writes, and closed ones, which wait for their outcome.
 
 use bytes::BytesMut;
-use kelp_raft::{CommandReply, Commands, ReplyStatus, SendPermit, SubBatch};
+use kelp_raft::SendPermit;
 use kelp_seams::Monotonic;
+use kelp_state::{CommandReply, Commands, ReplyStatus, SubBatch};
 
 use super::window::Submission;
 use super::{Outcomes, WriteOutcome, WriteRefusal};

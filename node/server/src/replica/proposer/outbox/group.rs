@@ -7,8 +7,8 @@
 //! - A group with a passed read ends its sub-batch.
 //! - If apply defers the rest of the group, its passed reads get the state after the executed part.
 
-use kelp_raft::BatchNumber;
 use kelp_seams::Monotonic;
+use kelp_state::BatchNumber;
 
 use super::batch::Pending;
 use super::{ConnectionOrder, Outbox};

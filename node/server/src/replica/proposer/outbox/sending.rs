@@ -1,8 +1,7 @@
 //! The sending side of the outbox: selects the next sub-batch and handles replies and failures.
 
-use kelp_raft::{
-    BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome, deferred_from,
-};
+use kelp_raft::SendPermit;
+use kelp_state::{BatchNumber, CommandReply, LogIndex, SubBatch, SubBatchOutcome, deferred_from};
 
 use super::batch::{Closed, InFlight};
 use super::{EFFICIENT_WRITE_COUNT, Outbox, Outcomes, Superseded, WriteOutcome};

@@ -6,7 +6,7 @@ mod groups;
 mod piggyback;
 
 use bytes::BufMut;
-use kelp_raft::{OperationRef, ReplyStatus, Revision, SubBatchOutcome};
+use kelp_state::{OperationRef, ReplyStatus, Revision, SubBatchOutcome};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Copies of sub-batches, withdrawn ones, and those of earlier processes.
 
 use bytes::Bytes;
-use kelp_raft::{LogIndex, NodeId, SubBatchOutcome, Term};
+use kelp_state::{LogIndex, NodeId, SubBatchOutcome, Term};
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::*;

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
-use kelp_raft::{
-    BatchNumber, Boot, CommandReply, Entry, EntryOutcome, LogIndex, NodeId, ReplyStatus,
-    SendPermit, StampMillis, SubBatch, SubBatchId, SubBatchOutcome, Term,
-};
+use kelp_raft::SendPermit;
 use kelp_seams::Monotonic;
+use kelp_state::{
+    BatchNumber, Boot, CommandReply, Entry, EntryOutcome, LogIndex, NodeId, ReplyStatus,
+    StampMillis, SubBatch, SubBatchId, SubBatchOutcome, Term,
+};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 

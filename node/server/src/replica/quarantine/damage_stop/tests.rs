@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::{Mutex, mpsc as threads};
 
-use kelp_raft::{
-    ApplyObserver, BatchNumber, Boot, EntryBuilder, GroupId, LogIndex, Operation, OwnSubBatch,
-    Raft, Role, SubBatchBuilder, SubBatchId,
-};
+use kelp_raft::{ApplyObserver, OwnSubBatch, Raft, Role};
 use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
+use kelp_state::{
+    BatchNumber, Boot, EntryBuilder, GroupId, LogIndex, Operation, SubBatchBuilder, SubBatchId,
+};
 use kelp_storage::{DatabaseOptions, MemFs, Seams, WriteBatch};
 use tokio::sync::mpsc;
 

@@ -4,12 +4,12 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
+use kelp_admin::certs::layout::replace_pair;
+use kelp_admin::certs::revocation_lists::{RevocationLists, Signers};
+use kelp_admin::certs::{BundleKind, pem};
 use proptest::prelude::*;
 
 use super::*;
-use crate::security::certs::layout::replace_pair;
-use crate::security::certs::revocation_lists::{RevocationLists, Signers};
-use crate::security::certs::{BundleKind, pem};
 
 /// A file that `node/testdata/certificates/make.sh` has made with OpenSSL.
 pub(super) fn fixture(name: &str) -> String {

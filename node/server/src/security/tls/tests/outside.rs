@@ -1,12 +1,12 @@
 //! Client ports with the bundle of an outside CA.
 
+use kelp_admin::certs::{BundleKind, pem};
 use tempfile::TempDir;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::files::{fixture, reload, write};
 use super::*;
-use crate::security::certs::{BundleKind, pem};
 
 /// A node of Kelp's own CA whose client ports have the certificate of another.
 struct Node {

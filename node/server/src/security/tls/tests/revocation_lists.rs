@@ -1,11 +1,11 @@
 //! The signatures and the dates of `crl.pem`.
 
+use kelp_admin::certs::pem;
 use rcgen::{CertificateRevocationListParams, RevokedCertParams};
 use tempfile::TempDir;
 
 use super::files::{fixture, open, reload, write};
 use super::*;
-use crate::security::certs::pem;
 
 /// A node whose `ca.crt` also has the OpenSSL root.
 struct Node {

@@ -1,9 +1,9 @@
 //! Which waiters are tried after each event.
 
-use kelp_raft::Revision;
-use kelp_raft::access::Credential;
 use kelp_redis::{ClaimWait, Kind, Request};
 use kelp_seams::Monotonic;
+use kelp_state::Revision;
+use kelp_state::access::Credential;
 use kelp_wire::RespVersion;
 
 use super::*;

@@ -1,8 +1,9 @@
 //! The replies that describe the nodes: CLUSTER SLOTS, SHARDS, NODES and INFO.
 
-use kelp_raft::NodeId;
+use kelp_admin::certs::pem::hexadecimal;
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
+use kelp_state::NodeId;
 use sha2::{Digest, Sha256};
 
 use super::topology::{ask_new_members, ask_unknown_shards, slot_owners};
@@ -10,7 +11,6 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::shard_health::Health;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
-use crate::security::certs::pem::hexadecimal;
 
 /// A node as cluster clients see it.
 struct Shard {

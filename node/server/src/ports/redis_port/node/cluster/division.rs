@@ -14,16 +14,16 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kelp_raft::{MIGRATION_FEATURES, NodeId};
+use kelp_admin::lock::lock;
 use kelp_redis::Request;
 use kelp_redis::cluster::slot_of;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_seams::mutant;
+use kelp_state::{MIGRATION_FEATURES, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::topology::{own_slots, served_slots, slot_owners};
-use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::node::clients::Client;

@@ -8,14 +8,15 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use kelp_raft::{BusError, EXACT_FEATURES, NodeId, OPERATION_FEATURES};
+use kelp_admin::lock::lock;
+use kelp_raft::BusError;
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::shard::Served;
 use kelp_seams::mutant;
+use kelp_state::{EXACT_FEATURES, NodeId, OPERATION_FEATURES};
 
 use super::division::{self, Division};
-use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::redis_port::peers::{call_node, call_since, other_members, other_nodes};

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{DatabaseCounts, Estimate};
+use kelp_admin::lock::lock;
 use kelp_redis::DATABASE_COUNT;
 use kelp_redis::acl::Rights;
 use kelp_seams::Monotonic;
+use kelp_state::{DatabaseCounts, Estimate};
 
-use crate::base::lock::lock;
 use crate::observe::{Activity, HandshakeRefusal};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::node::cluster::topology::{own_slots, served_slots};

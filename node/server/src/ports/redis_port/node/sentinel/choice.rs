@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, NodeId};
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
+use kelp_state::shard::FIRST_SHARD;
+use kelp_state::{GroupId, NodeId};
 
 use crate::base::small_map::SmallMap;
 use crate::ports::redis_port::Endpoint;

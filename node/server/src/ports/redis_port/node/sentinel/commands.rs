@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::route::SentinelCommand;
+use kelp_state::NodeId;
 use kelp_wire::Status;
 use tokio::time::{sleep, timeout};
 
-use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::node::NodeCall;
 use crate::ports::redis_port::node::cluster::describe::cluster_id_of;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_raft::access::CREDENTIAL_BYTES;
-use kelp_raft::{
+use kelp_state::access::CREDENTIAL_BYTES;
+use kelp_state::{
     Batch, BatchBuilder, COMMAND_HEAD_BYTES_MAX, Expiry, OperationRef, VALUE_BYTES_MAX,
     command_bytes_max,
 };

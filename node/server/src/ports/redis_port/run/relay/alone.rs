@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::shard::Target;
 use kelp_redis::Reply;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
+use kelp_state::shard::Target;
 
 use super::round::turn_back;
 use super::{answer_relayed, invalidate, relayed};

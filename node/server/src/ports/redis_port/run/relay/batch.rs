@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kelp_raft::GroupId;
+use kelp_state::GroupId;
 
 use super::invalidate;
 use super::lanes::Lanes;

@@ -8,12 +8,12 @@
 
 use std::sync::Arc;
 
-use kelp_raft::GroupId;
-use kelp_raft::shard::{ShardState, Target};
 use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::table::Keys;
 use kelp_seams::{Monotonic, mutant};
+use kelp_state::GroupId;
+use kelp_state::shard::{ShardState, Target};
 
 use super::is_batched;
 use crate::ports::redis_port::plan::{Place, Plan};

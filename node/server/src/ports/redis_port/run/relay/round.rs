@@ -1,6 +1,6 @@
 //! The start and the early end of a round, in the session that serves another node.
 
-use kelp_raft::shard::Target;
+use kelp_state::shard::Target;
 use kelp_wire::RespArguments;
 
 use crate::ports::failure::PORT_ERROR;

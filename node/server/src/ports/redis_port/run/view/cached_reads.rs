@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::SlotGuard;
-use kelp_raft::{CachedRequest, NotCached, StateView};
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
 use kelp_redis::{Lookups, Outcome, Overlay, ReadCall, Reply, Request, Settings};
+use kelp_state::shard::SlotGuard;
+use kelp_state::{CachedRequest, NotCached, StateView};
 use kelp_wire::RespVersion;
 
 use crate::ports::failure::Result;

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use kelp_raft::StateView;
+use kelp_state::StateView;
 
 use super::cached_reads::Site;
 use super::{View, take_view};

@@ -1,9 +1,9 @@
 //! The JSON of requests about certificates, and of their reply. Format: `docs/formats/certificates.md`.
 
-use kelp_raft::access::Revocation;
+use kelp_admin::certs::pem;
+use kelp_state::access::Revocation;
 use serde::{Deserialize, Serialize};
 
-use crate::security::certs::pem;
 use crate::security::tls::Issuer;
 
 /// A request. Each returns a [`CertsInfo`].

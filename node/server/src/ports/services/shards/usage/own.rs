@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_command::json_bytes::JsonBytes;
-use kelp_raft::{LogIndex, Role, Sizes, UsageDeadlines};
+use kelp_raft::Role;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::ColdSort;
+use kelp_state::{LogIndex, Sizes, UsageDeadlines};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -7,9 +7,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_raft::NodeId;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::ColdSort;
+use kelp_state::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::own::{NodeRequests, NodeSizes};

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_raft::UsageScope;
 use kelp_redis::acl::{Action, KeyAccess, KeyPattern, KeyRule, Rights, StoredSelector};
 use kelp_redis::shard::Served;
+use kelp_state::UsageScope;
 use kelp_wire::KEY_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
