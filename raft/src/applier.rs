@@ -35,7 +35,8 @@ use kelp_state::{
     ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateCounts,
     StateError, collection_prefix_bytes,
 };
-use kelp_storage::{Keyspace, StagedVersion, StorageError};
+use kelp_storage::raft::StagedVersion;
+use kelp_storage::{Keyspace, StorageError};
 use tokio::sync::{oneshot, watch};
 
 use crate::applier::observer::{ApplyObserver, ChangeListener};

@@ -36,7 +36,7 @@ use kelp_state::{
     Boot, Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
     StateError, StateReader, StateView,
 };
-use kelp_storage::Log;
+use kelp_storage::raft::Log;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError as OpenraftError};
 use tokio::sync::watch;

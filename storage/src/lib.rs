@@ -140,19 +140,6 @@ pub use tables::catalog::{CompactionStyle, KeyspaceOptions};
 pub use tables::sstable::SstableFormat;
 pub use upkeep::ingest::Ingest;
 
-// The paths of the first release.
-#[doc(hidden)]
-pub use self::{
-    raft::{
-        Boot, ENTRY_BYTES_MAX, EntryTerm, Log, LogEntry, LogIndex, LogMarks, LogNumber,
-        LogPosition, OWNER_BYTES_MAX, PinnedVersion, Renewal, Reserve, StagedVersion, Staging,
-    },
-    seams::{RealFs, Vfs, VfsFile, VfsLock},
-    testing::{
-        Crash, CrashPart, EveryCrash, Fault, FaultFs, FaultOperation, FaultRule, MemFs, SyncHook,
-    },
-};
-
 /// The error of any call. `?` converts an [`OpenError`] and an [`io::Error`](std::io::Error) to it.
 pub type Error = StorageError;
 

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic};
 use kelp_state::NodeId;
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 
 pub use self::budget::{DamageBudget, DamageMode};
 pub use self::counters::DiskCounters;

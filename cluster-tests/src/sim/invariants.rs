@@ -44,7 +44,7 @@ use std::collections::BTreeMap;
 use kelp_raft::{EntrySource, Inspection, Role};
 use kelp_seams::Monotonic;
 use kelp_state::NodeId;
-use kelp_storage::EntryTerm;
+use kelp_storage::raft::EntryTerm;
 
 use super::Trace;
 use chains::Chains;

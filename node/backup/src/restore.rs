@@ -4,7 +4,8 @@ mod replay;
 
 use kelp_raft::{NewCluster, Restoration, RestoreAs, Until};
 use kelp_state::{KnownFeatures, Revision};
-use kelp_storage::{Database, StagedVersion};
+use kelp_storage::Database;
+use kelp_storage::raft::StagedVersion;
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::inventory::{Faults, Scope};

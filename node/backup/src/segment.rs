@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use kelp_raft::ArchivedEntries;
 use kelp_state::{ChainHash, ClusterId, Epoch, GroupId, Position, Revision};
-use kelp_storage::{EntryTerm, LogEntry, LogIndex, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogEntry, LogIndex, LogPosition};
 
 use crate::frame;
 

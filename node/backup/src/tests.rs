@@ -19,7 +19,9 @@ use kelp_seams::{
     BlockingWork, Clock, Executor, Job, JobHandle, OsRng, SystemClock, ThreadExecutor, WallMillis,
 };
 use kelp_state::{ClusterId, Position, Relation, Revision};
-use kelp_storage::{Backup, Database, DatabaseOptions, PinnedVersion, RealFs, Seams, WriteBatch};
+use kelp_storage::raft::PinnedVersion;
+use kelp_storage::seams::RealFs;
+use kelp_storage::{Backup, Database, DatabaseOptions, Seams, WriteBatch};
 
 use crate::error::Result;
 use crate::{Added, Generation, History, NewGeneration, Repository, Retention, Target, Writer};

@@ -1,10 +1,10 @@
 //! The files of the command line: configuration, certificates handed in by path, `cluster.json`,
 //! imports, exports and the logs of child processes.
 //!
-//! The CLI's interface to the local file system. Node data uses `kelp_storage::Vfs` instead.
+//! The CLI's interface to the local file system. Node data uses `kelp_storage::seams::Vfs` instead.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the command line's access to local files; node data goes through kelp_storage::Vfs"
+    reason = "the command line's access to local files; node data goes through kelp_storage::seams::Vfs"
 )]
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -13,7 +13,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use kelp_storage::{RealFs, Vfs};
+use kelp_storage::seams::{RealFs, Vfs};
 
 /// Only the owner may read data, logs and keys.
 const MODE_PRIVATE: u32 = 0o700;

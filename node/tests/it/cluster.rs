@@ -22,7 +22,8 @@ use kelp_server::node::{NodeAddresses, NodeOptions, StartError, resident_memory}
 use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_server::security::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_state::{ClusterId, Member, NodeId};
-use kelp_storage::{BackupFolder, OpenError, RealFs};
+use kelp_storage::seams::RealFs;
+use kelp_storage::{BackupFolder, OpenError};
 use kelp_test_kit::Kelp;
 use tempfile::TempDir;
 use tokio::task::block_in_place;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kelp_storage::seams::{RealFs, Vfs};
 use kelp_storage::testing::{Call, Hook, HookedFs};
-use kelp_storage::{RealFs, Vfs};
 
 use crate::held_syncs::Syncs;
 

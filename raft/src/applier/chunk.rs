@@ -1,6 +1,6 @@
 //! The applier's unit of work.
 
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 use openraft::storage::ApplyResponder;
 
 use crate::base::type_config::{

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use kelp_redis::Lookups;
 use kelp_seams::{Completion, Job, Next, Step, mutant};
 use kelp_state::{ApplyError, EntryApplier, RedisEffects, StateError, StateView, UnknownFeatures};
-use kelp_storage::{IndexedBatch, LogPosition, ReadView, StagedVersion, StorageError};
+use kelp_storage::raft::{LogPosition, StagedVersion};
+use kelp_storage::{IndexedBatch, ReadView, StorageError};
 use tokio::sync::watch;
 
 use super::notices::{Done, Notices};

@@ -2,8 +2,7 @@
 
 use kelp_state::shard::PublishCount;
 use kelp_state::{BatchNumber, Change, StateView, SubBatchOutcome};
-
-use kelp_storage::{Boot, LogIndex};
+use kelp_storage::raft::{Boot, LogIndex};
 
 /// One of this node's own sub-batches in an applied entry.
 pub struct OwnSubBatch<'a> {

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_redis::Lookups;
 use kelp_state::{AppliedEntry, ApplyError, CommandOpcode, Entry, NodeId, RedisEffects};
-use kelp_storage::{IndexedBatch, LogEntry, LogPosition};
+use kelp_storage::IndexedBatch;
+use kelp_storage::raft::{LogEntry, LogPosition};
 
 use super::Mailbox;
 use crate::base::type_config::raft_node;

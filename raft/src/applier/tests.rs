@@ -9,9 +9,8 @@ use futures_util::FutureExt;
 use kelp_seams::{Clock, ManualClock, SteppedExecutor};
 use kelp_state::testing::{SteppedDatabase, keyspace};
 use kelp_state::{LogIndex, Operation, StateView, VALUE_BYTES_MAX};
-use kelp_storage::{
-    Database, DatabaseOptions, Fault, FaultFs, FaultOperation, FaultRule, MemFs, WriteBatch,
-};
+use kelp_storage::testing::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+use kelp_storage::{Database, DatabaseOptions, WriteBatch};
 
 use super::*;
 use crate::base::type_config::{EntryBytes, LogPayload, RaftEntry};

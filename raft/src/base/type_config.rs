@@ -8,7 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use kelp_state::{EntryOutcome, Member, NodeId, StampMillis};
-use kelp_storage::{EntryTerm, LogIndex, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
 use openraft::raft::AppendEntriesRequest;
 
 openraft::declare_raft_types!(

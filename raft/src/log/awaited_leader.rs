@@ -8,7 +8,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kelp_state::NodeId;
-use kelp_storage::{EntryTerm, Log, Seams, StorageError};
+use kelp_storage::raft::{EntryTerm, Log};
+use kelp_storage::{Seams, StorageError};
 
 use super::marker::Marker;
 use super::vote_record;

@@ -9,7 +9,7 @@
 //! Entries that overwrite others are accepted, because some waiting entries may never commit.
 
 use kelp_state::LogIndex;
-use kelp_storage::Log;
+use kelp_storage::raft::Log;
 use tokio::sync::watch;
 
 use crate::applier::Progress;

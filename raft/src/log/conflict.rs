@@ -18,7 +18,8 @@ mod term_boundaries;
 use std::sync::Arc;
 
 use kelp_state::LogIndex;
-use kelp_storage::{Log, StorageError};
+use kelp_storage::StorageError;
+use kelp_storage::raft::Log;
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;

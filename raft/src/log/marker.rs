@@ -4,7 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_storage::{Log, Seams, StorageError};
+use kelp_storage::raft::Log;
+use kelp_storage::{Seams, StorageError};
 
 /// The file `NAME.LOG_NUMBER`. Releases that do not know it ignore it.
 pub(super) struct Marker {

@@ -19,7 +19,8 @@ use futures_util::stream;
 use kelp_seams::Executor;
 use kelp_state::GroupId;
 use kelp_state::shard::FIRST_SHARD;
-use kelp_storage::{Log, LogEntry, LogIndex, Seams, StorageError};
+use kelp_storage::raft::{Log, LogEntry, LogIndex};
+use kelp_storage::{Seams, StorageError};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 

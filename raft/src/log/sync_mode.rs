@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::NodeId;
-use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError};
+use kelp_storage::raft::{Log, LogEntry};
+use kelp_storage::{Durable, Seams, StorageError};
 use tokio::sync::oneshot;
 
 use super::marker::Marker;

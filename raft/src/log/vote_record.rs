@@ -7,7 +7,8 @@ use std::sync::mpsc;
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_state::GroupId;
 use kelp_state::shard::FIRST_SHARD;
-use kelp_storage::{Log, StorageError};
+use kelp_storage::StorageError;
+use kelp_storage::raft::Log;
 use tokio::sync::oneshot;
 
 use crate::base::codec::{Codec, CodecError, Reader};

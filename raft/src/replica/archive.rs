@@ -4,7 +4,8 @@
 //! history, but it also makes the revisions jump.
 
 use kelp_state::{ChainHash, Entry, LogIndex, Revision, StateError, StateView};
-use kelp_storage::{LogEntry, StorageError};
+use kelp_storage::StorageError;
+use kelp_storage::raft::LogEntry;
 
 use super::Raft;
 

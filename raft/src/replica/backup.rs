@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_seams::mutant;
 use kelp_state::{LogIndex, Revision, StateError, StateView};
-use kelp_storage::PinnedVersion;
+use kelp_storage::raft::PinnedVersion;
 use tokio::time::{Instant, sleep};
 
 use super::Raft;

@@ -1,7 +1,7 @@
 //! The durable end of the log, on this and other replicas.
 
 use kelp_state::{Boot, NodeId};
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 

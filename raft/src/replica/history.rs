@@ -6,7 +6,8 @@ use kelp_state::{
     BLANK, ChainHash, ClusterId, Divergence, Entry, GroupId, KnownFeatures, Lineage, LogIndex,
     Position, Relation, Revision, StateReader, StateView, is_entry,
 };
-use kelp_storage::{Database, LogEntry, LogNumber};
+use kelp_storage::Database;
+use kelp_storage::raft::{LogEntry, LogNumber};
 
 use super::archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS, index_after};
 use super::survivor::RecoverError;

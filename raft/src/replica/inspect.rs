@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use kelp_state::{LogIndex, Term};
-use kelp_storage::{LogEntry, LogPosition};
+use kelp_storage::raft::{LogEntry, LogPosition};
 use openraft::async_runtime::WatchReceiver;
 use xxhash_rust::xxh3::xxh3_64;
 

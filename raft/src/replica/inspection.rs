@@ -21,7 +21,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
-use kelp_storage::{EntryTerm, LogPosition, StorageError};
+use kelp_storage::StorageError;
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 use crate::replica::Role;
 

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use kelp_state::{
     Boot, Changes, Entry, LogIndex, NodeId, StateError, StateReader, UnknownFeatures,
 };
-use kelp_storage::{Log, StorageError};
+use kelp_storage::StorageError;
+use kelp_storage::raft::Log;
 
 use super::shard::convert::convert;
 use crate::applier::{Applier, ApplierParts, ApplyMode, Chunk, Unflushed};

@@ -8,7 +8,8 @@ use kelp_state::{
     ChainHash, CommandOpcode, Entry, EntryApplier, Epoch, GroupId, KnownFeatures, ReplicatedTime,
     Revision, StateView, SubBatch, collection_prefix_bytes, is_entry,
 };
-use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
+use kelp_storage::raft::LogEntry;
+use kelp_storage::{IndexedBatch, Keyspace, ReadView, StorageError};
 
 use super::archive::ENTRY_REVISIONS;
 use super::restore::RestoreError;
@@ -227,7 +228,8 @@ fn first_commands(payload: Bytes, mut count: u64) -> Bytes {
 mod tests {
     use kelp_state::testing::{KNOWN_FEATURES, SteppedDatabase, entry, id, position};
     use kelp_state::{Operation, StateReader};
-    use kelp_storage::{LogPosition, MemFs};
+    use kelp_storage::raft::LogPosition;
+    use kelp_storage::testing::MemFs;
 
     use super::*;
     use crate::testing::{put, sub_batch};

@@ -21,9 +21,10 @@ use kelp_state::{
     StateKey, StateReader, StateView, UnknownFeatures, cluster_ranges, encode_newest_node,
     encode_revision_base,
 };
+use kelp_storage::raft::{EntryTerm, LogIndex, LogNumber, LogPosition, StagedVersion};
 use kelp_storage::{
-    Backup, BackupError, BackupFolder, Database, DatabaseId, Direction, EntryTerm, Keyspace,
-    LogIndex, LogNumber, LogPosition, StagedVersion, StorageError, WriteBatch,
+    Backup, BackupError, BackupFolder, Database, DatabaseId, Direction, Keyspace, StorageError,
+    WriteBatch,
 };
 
 use crate::base::payload;

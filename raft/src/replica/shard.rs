@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kelp_state::GroupId;
 use kelp_state::shard::{FIRST_SHARD, ShardState};
-use kelp_storage::Log;
+use kelp_storage::raft::Log;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -9,7 +9,8 @@ use std::sync::atomic::AtomicU64;
 
 use futures_util::future::BoxFuture;
 use kelp_state::Changes;
-use kelp_storage::{Keyspace, Log, LogNumber};
+use kelp_storage::Keyspace;
+use kelp_storage::raft::{Log, LogNumber};
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;

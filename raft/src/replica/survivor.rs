@@ -15,9 +15,8 @@ use kelp_state::{
     ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, Revision, StateError, StateReader,
     StateView, Term,
 };
-use kelp_storage::{
-    Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
-};
+use kelp_storage::raft::{EntryTerm, Log, LogNumber, LogPosition};
+use kelp_storage::{Database, IndexedBatch, Keyspace, StorageError};
 
 use crate::base::codec::CodecError;
 use crate::base::error::chain;

@@ -4,7 +4,8 @@ use std::io;
 
 use kelp_seams::{Executor, mutant};
 use kelp_state::{DecodeError, MetaKey, StateError, StateView};
-use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
+use kelp_storage::Keyspace;
+use kelp_storage::raft::{PinnedVersion, StagedVersion};
 use openraft::SnapshotMeta;
 use openraft::type_config::alias::SnapshotOf;
 

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, Monotonic, Rng, WorkLost};
 use kelp_state::{KnownFeatures, NodeId, StateView, UnknownFeatures};
-use kelp_storage::{Database, Keyspace, Staging};
+use kelp_storage::raft::Staging;
+use kelp_storage::{Database, Keyspace};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{Mutex, watch};
 use xxhash_rust::xxh3::xxh3_128;

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::LogIndex;
-use kelp_storage::{Keyspace, Log};
+use kelp_storage::Keyspace;
+use kelp_storage::raft::Log;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{Notify, watch};
 

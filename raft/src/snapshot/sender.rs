@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::{NodeId, StateView};
-use kelp_storage::PinnedVersion;
+use kelp_storage::raft::PinnedVersion;
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
 use openraft::type_config::TypeConfigExt;

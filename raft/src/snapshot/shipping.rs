@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, Monotonic};
 use kelp_state::{LogIndex, NodeId};
-use kelp_storage::PinnedVersion;
+use kelp_storage::raft::PinnedVersion;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

@@ -14,7 +14,8 @@ use kelp_state::{
     ChainHash, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId, Operation, SubBatch,
     SubBatchOutcome,
 };
-use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
+use kelp_storage::testing::{FaultFs, MemFs};
+use kelp_storage::{Database, DatabaseOptions, Direction, Seams};
 use tokio::time::Instant;
 
 use super::pumps::Pumps;

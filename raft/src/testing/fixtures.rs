@@ -3,7 +3,8 @@
 use kelp_state::shard::{FIRST_SHARD, ShardState, Split};
 use kelp_state::testing::KNOWN_FEATURES;
 use kelp_state::{ClusterId, GroupId, Member, NodeId};
-use kelp_storage::{Database, Keyspace, PinnedVersion, StagedVersion};
+use kelp_storage::raft::{PinnedVersion, StagedVersion};
+use kelp_storage::{Database, Keyspace};
 
 use crate::base::timing::Timing;
 use crate::base::type_config::{LeaderId, LogId, Vote};

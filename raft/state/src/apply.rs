@@ -32,7 +32,8 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::ScanCache;
 use kelp_seams::mutant;
-use kelp_storage::{IndexedBatch, LogPosition, ReadView};
+use kelp_storage::raft::LogPosition;
+use kelp_storage::{IndexedBatch, ReadView};
 
 use crate::access::{AccessTable, AuditCounts};
 use crate::model::{

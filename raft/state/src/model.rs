@@ -44,7 +44,8 @@ pub use ids::{
     BatchNumber, ChainHash, ClusterId, GroupId, NodeId, ParseClusterIdError, Revision, SessionId,
     StampMillis, Term,
 };
-pub use kelp_storage::{Boot, DatabaseId, LogIndex};
+pub use kelp_storage::DatabaseId;
+pub use kelp_storage::raft::{Boot, LogIndex};
 pub use limits::{
     COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET,
     ENTRY_COMMANDS_MAX, KEY_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX,

@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
-use kelp_storage::{
-    Database, DatabaseOptions, EntryTerm, Keyspace, LogPosition, MemFs, Seams, Vfs,
-};
+use kelp_storage::raft::{EntryTerm, LogPosition};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams};
 
 use crate::features::{DATES, KnownFeatures};
 use crate::model::{

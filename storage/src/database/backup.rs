@@ -109,7 +109,7 @@ pub struct Backup {
     pub taken: WallMillis,
     /// The owner's last revision in the backup. Opaque to this crate.
     pub revision: u64,
-    /// The table list; see [`PinnedVersion::description`](crate::PinnedVersion::description).
+    /// The table list; see [`PinnedVersion::description`](crate::raft::PinnedVersion::description).
     pub description: Bytes,
 }
 

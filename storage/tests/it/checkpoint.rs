@@ -5,8 +5,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kelp_storage::seams::{RealFs, Vfs};
 use kelp_storage::testing::{Hook, HookedFs};
-use kelp_storage::{Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs};
+use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams};
 
 use crate::process::ran_isolated;
 

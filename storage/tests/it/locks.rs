@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use kelp_storage::{RealFs, Vfs};
+use kelp_storage::seams::{RealFs, Vfs};
 
 #[test]
 fn a_child_that_is_being_started_keeps_no_lock() {

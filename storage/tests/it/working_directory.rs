@@ -4,7 +4,8 @@
 use std::env::set_current_dir;
 use std::path::Path;
 
-use kelp_storage::{Database, DatabaseOptions, ReadOnlyDatabase, Reserve, Seams};
+use kelp_storage::raft::Reserve;
+use kelp_storage::{Database, DatabaseOptions, ReadOnlyDatabase, Seams};
 
 use crate::process::ran_isolated;
 

@@ -17,7 +17,9 @@ use kelp_server::node::GROUP;
 use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_server::replica::restored;
 use kelp_state::{ClusterId, GroupId, Member, NodeId, StateReader, StateView};
-use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, Vfs};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Seams};
 
 use super::store::{Frozen, target};
 use crate::sim::SimDisk;

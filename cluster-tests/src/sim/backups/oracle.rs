@@ -6,7 +6,7 @@ use kelp_backup::{RepositoryError, Restored};
 use kelp_raft::{RestoreAs, Until};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{NodeId, Relation, Revision};
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 
 use super::driver::Driver;
 use super::offline::{self, Restore, Verdict};

@@ -12,7 +12,8 @@ use kelp_seams::Clock;
 use kelp_server::ports::services::backup::{TakeError, Wanted, add_generation};
 use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_state::EPOCH_FEATURES;
-use kelp_storage::{MemFs, Seams};
+use kelp_storage::Seams;
+use kelp_storage::testing::MemFs;
 use kelp_workloads::{RedisConnection, Target};
 use tokio::time::{Instant, timeout_at};
 

@@ -5,7 +5,7 @@ mod last_entries;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 
 use super::power::SECTOR_BYTES;
 use crate::sim::SimRng;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_storage::{Vfs, VfsFile, VfsLock};
+use kelp_storage::seams::{Vfs, VfsFile, VfsLock};
 
 use super::damage::long;
 use super::fault::{ENOSPC, Operation};

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use kelp_seams::Rng as _;
-use kelp_storage::{Crash, CrashPart};
+use kelp_storage::testing::{Crash, CrashPart};
 
 use super::counters::DiskCounters;
 use crate::sim::SimRng;

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kelp_seams::ManualClock;
-use kelp_storage::{Vfs, VfsFile};
+use kelp_storage::seams::{Vfs, VfsFile};
 
 use super::*;
 

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use kelp_seams::blocking;
 use kelp_state::NodeId;
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 
 use super::*;
 use crate::sim::clock::WorldClock;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kelp_raft::{InspectedPayload, InspectedWork, Inspection, Role};
 use kelp_seams::Monotonic;
 use kelp_state::{Entry, LogIndex, NodeId, SubBatchId};
-use kelp_storage::EntryTerm;
+use kelp_storage::raft::EntryTerm;
 
 use super::{Fact, Facts};
 use crate::sim::invariants::{CommittedEntry, CommittedLog};

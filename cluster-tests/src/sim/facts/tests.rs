@@ -3,7 +3,7 @@
 use kelp_raft::{InspectedWork, Inspection, Role};
 use kelp_seams::Monotonic;
 use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 use super::*;
 

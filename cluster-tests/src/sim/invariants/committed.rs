@@ -2,7 +2,7 @@
 
 use kelp_raft::InspectedPayload;
 use kelp_state::LogIndex;
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 /// An entry that was committed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use kelp_raft::{Inspection, Role};
 use kelp_state::{LogIndex, NodeId};
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 use super::runs::TermRuns;
 use super::watched::Watched;

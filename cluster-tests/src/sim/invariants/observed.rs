@@ -2,7 +2,7 @@
 
 use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection, Raft};
 use kelp_state::LogIndex;
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 /// An inspectable replica. Errors are strings, because no caller distinguishes them.
 pub trait Observed {

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use kelp_raft::Inspection;
 use kelp_state::{LogIndex, NodeId};
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::{InvariantViolation, Mark, Order};
 

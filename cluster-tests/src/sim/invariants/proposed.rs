@@ -5,7 +5,7 @@
 
 use kelp_raft::{EntrySource, InspectedEntry};
 use kelp_state::LogIndex;
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::Observed;
 

@@ -1,7 +1,7 @@
 //! The run-length encoded terms of a log, kept after its process has exited.
 
 use kelp_state::LogIndex;
-use kelp_storage::EntryTerm;
+use kelp_storage::raft::EntryTerm;
 
 use super::Observed;
 

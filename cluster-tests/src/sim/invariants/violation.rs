@@ -2,7 +2,7 @@
 
 use kelp_raft::InspectedVote;
 use kelp_state::{ChainHash, LogIndex, NodeId};
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 /// A mark of a replica that must not go back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

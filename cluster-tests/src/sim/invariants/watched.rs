@@ -2,7 +2,7 @@
 
 use kelp_raft::{EntrySource, InspectedMembership, InspectedVote, Inspection};
 use kelp_state::{LogIndex, NodeId};
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::orders;
 use super::runs::TermRuns;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_state::NodeId;
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::{Remedy, one};
 use crate::sim::cluster::Cluster;

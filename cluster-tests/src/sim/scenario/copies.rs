@@ -8,7 +8,9 @@ use std::time::Duration;
 use kelp_raft::{NewCluster, PinnedState};
 use kelp_seams::{Clock, SeededRng, SystemClock, ThreadExecutor, WallMillis};
 use kelp_state::{ClusterId, GroupId, LogIndex, Member, NodeId, StateReader, StateView};
-use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams, Vfs};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, Seams};
 
 use super::asking::ask;
 use super::{

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use kelp_raft::MemberChange;
 use kelp_state::{Member, NodeId, Record, Revision, StateKey};
-use kelp_storage::{Keyspace, Renewal, WriteBatch};
+use kelp_storage::raft::Renewal;
+use kelp_storage::{Keyspace, WriteBatch};
 
 use super::{Scenario, demand, demand_detection, leader, offline_seams, staged};
 use crate::sim::net::Death;

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use kelp_state::{Boot, NodeId};
-use kelp_storage::{DatabaseOptions, Renewal};
+use kelp_storage::DatabaseOptions;
+use kelp_storage::raft::Renewal;
 
 use super::{Scenario, demand_detection, offline_seams, reach, reach_enough_load, staged};
 use crate::sim::disk::VolumeSnapshot;

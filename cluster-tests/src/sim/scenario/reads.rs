@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kelp_raft::{Role, Timing};
 use kelp_state::{EntryBuilder, NodeId};
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::asking::{Reads, ask};
 use super::{Scenario, demand, isolate, leader, leads, reach, reconnect, seen, staged, successor};

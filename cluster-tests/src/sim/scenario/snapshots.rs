@@ -205,7 +205,7 @@ fn divergent_tail(world: &mut World) -> Result<(), Failure> {
         "a snapshot over entries that are not committed",
     )?;
     let left = seen(world, old).and_then(|seen| seen.last);
-    let term = |last: kelp_storage::LogPosition| last.term;
+    let term = |last: kelp_storage::raft::LogPosition| last.term;
     demand(left.is_none() || left.map(term) > tail.map(term), || {
         format!("node {old} has {left:?} after a snapshot took the place of {tail:?}")
     })?;

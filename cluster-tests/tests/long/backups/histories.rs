@@ -6,7 +6,8 @@ use kelp_backup::{Generation, History, Repository, Target};
 use kelp_raft::{ArchivedEntries, ENTRY_REVISIONS};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{ClusterId, EntryBuilder, Position, Relation, Revision, StampMillis};
-use kelp_storage::{EntryTerm, LogEntry, LogIndex, Seams};
+use kelp_storage::Seams;
+use kelp_storage::raft::{EntryTerm, LogEntry, LogIndex};
 use kelp_test_kit::{Process, output};
 
 use super::*;

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use kelp_storage::{BackupFile, Vfs, VfsFile, VfsLock};
+use kelp_storage::BackupFile;
+use kelp_storage::seams::{Vfs, VfsFile, VfsLock};
 
 #[derive(Clone)]
 pub(super) struct FetchedTables(Arc<Shared>);

@@ -6,7 +6,7 @@
 use kelp_raft::{ENTRY_REVISIONS, Replay, Until};
 use kelp_seams::mutant;
 use kelp_state::{ChainHash, ClusterId, Epoch, Revision};
-use kelp_storage::LogEntry;
+use kelp_storage::raft::LogEntry;
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::plan::{Leg, Point, RestorePlan, obstacle};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::Rng;
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 
 use super::threads::BlockingStore;
 use super::{Change, Object, PART_SUFFIX};

@@ -3,7 +3,8 @@ use std::path::Path;
 use kelp_raft::{ArchivedEntries, ENTRY_REVISIONS, Until};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{ChainHash, ClusterId, Epoch, GroupId, Lineage, Revision};
-use kelp_storage::{Backup, EntryTerm, LogEntry, LogIndex};
+use kelp_storage::Backup;
+use kelp_storage::raft::{EntryTerm, LogEntry, LogIndex};
 use proptest::prelude::*;
 
 use crate::admission::check_relation;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, terminal};
-use kelp_storage::{Inspection, RealFs};
+use kelp_storage::Inspection;
+use kelp_storage::seams::RealFs;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

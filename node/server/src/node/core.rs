@@ -11,7 +11,8 @@ use kelp_client::{Listener, Transport};
 use kelp_raft::PeerHandler;
 use kelp_seams::mutant;
 use kelp_state::{Boot, LogIndex, NodeId, StateReader};
-use kelp_storage::{Database, Reserve, Seams};
+use kelp_storage::raft::Reserve;
+use kelp_storage::{Database, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 

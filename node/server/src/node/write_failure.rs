@@ -19,9 +19,9 @@ mod tests {
     use std::sync::Arc;
 
     use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
-    use kelp_storage::{
-        DatabaseOptions, Fault, FaultFs, FaultOperation, FaultRule, LogNumber, MemFs, Seams,
-    };
+    use kelp_storage::raft::LogNumber;
+    use kelp_storage::testing::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+    use kelp_storage::{DatabaseOptions, Seams};
 
     use super::*;
 

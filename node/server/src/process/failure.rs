@@ -6,7 +6,8 @@ use std::path::Path;
 
 use kelp_command::failure::directory_hint;
 use kelp_command::{Exit, Failure};
-use kelp_storage::{Damage, OpenError, Quarantine, RealFs};
+use kelp_storage::seams::RealFs;
+use kelp_storage::{Damage, OpenError, Quarantine};
 
 use crate::node::{NodeEnd, StartError};
 use crate::replica::quarantine::{REPLACEMENT_TEXT_UNKNOWN, replacement_text};

@@ -17,7 +17,7 @@ use kelp_command::files;
 use kelp_raft::Raft;
 use kelp_seams::Executor;
 use kelp_state::DatabaseId;
-use kelp_storage::{RealFs, Vfs as _};
+use kelp_storage::seams::{RealFs, Vfs as _};
 use tokio::time::sleep;
 
 use crate::base::task;

@@ -23,7 +23,8 @@ use kelp_admin::lock::lock;
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, PeerRequest, Raft, SendPermit};
 use kelp_seams::mutant;
 use kelp_state::{EPOCH_FEATURES, GroupId, NodeId};
-use kelp_storage::{Seams, Vfs};
+use kelp_storage::Seams;
+use kelp_storage::seams::Vfs;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 

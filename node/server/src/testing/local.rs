@@ -14,7 +14,8 @@ use std::time::Duration;
 use kelp_admin::certs::{Authority, NodeRequest};
 use kelp_seams::{Clock, ManualClock, Monotonic, SeededRng, WallMillis};
 use kelp_state::{ClusterId, Member, NodeId};
-use kelp_storage::{MemFs, Seams};
+use kelp_storage::Seams;
+use kelp_storage::testing::MemFs;
 use tokio::time::Instant;
 
 use crate::node::{Node, NodeAddresses, NodeNetwork, NodeOptions};

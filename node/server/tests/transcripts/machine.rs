@@ -11,8 +11,8 @@ use kelp_admin::config::quantity::parse_bytes;
 use kelp_server::node::{Node, RedisListener, RespOrder, RespOutage};
 use kelp_server::security::tls::PortTls;
 use kelp_server::testing::local::{LocalCluster, LocalExecutor, LocalNode, VirtualClock, address};
-use kelp_storage::testing::{Hook, HookedFs};
-use kelp_storage::{MemFs, Vfs};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::{Hook, HookedFs, MemFs};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 

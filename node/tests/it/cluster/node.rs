@@ -16,7 +16,8 @@ use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
 };
 use kelp_state::{ClusterId, Deadline, GroupId, Member, NodeId, StampMillis, StateKey, StateView};
-use kelp_storage::{BackupFolder, Database, Renewal, Seams, WriteBatch};
+use kelp_storage::raft::Renewal;
+use kelp_storage::{BackupFolder, Database, Seams, WriteBatch};
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;
 use tokio::time::timeout;

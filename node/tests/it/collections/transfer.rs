@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use kelp_storage::{BackupFolder, RealFs};
+use kelp_storage::BackupFolder;
+use kelp_storage::seams::RealFs;
 use kelp_test_kit::Kelp;
 
 use crate::cluster::{TestCluster, assert_has, block_on};

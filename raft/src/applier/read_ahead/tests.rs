@@ -5,7 +5,8 @@ use std::time::Duration;
 use kelp_seams::{Monotonic, WallMillis};
 use kelp_state::testing::redis::{FlushedState, entry_of, fixture, redis};
 use kelp_state::{EntryApplier, Operation};
-use kelp_storage::{FaultFs, IndexedBatch};
+use kelp_storage::IndexedBatch;
+use kelp_storage::testing::FaultFs;
 
 use super::*;
 

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use kelp_storage::{Log, LogIndex, LogPosition};
+use kelp_storage::raft::{Log, LogIndex, LogPosition};
 
 use crate::base::lock::Lock;
 use crate::base::type_config::{LogId, log_id_of};

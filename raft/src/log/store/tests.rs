@@ -9,7 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
-use kelp_storage::{Database, DatabaseOptions, LogNumber, MemFs, Seams};
+use kelp_storage::raft::LogNumber;
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Seams};
 use openraft::type_config::TypeConfigExt;
 
 use super::*;

@@ -1,8 +1,7 @@
 //! The start after a process that had a relaxed sync mode and did not shut down.
 
 use kelp_state::{LogIndex, NodeId};
-
-use kelp_storage::LogEntry;
+use kelp_storage::raft::LogEntry;
 
 use crate::base::error::StartError;
 use crate::base::payload;

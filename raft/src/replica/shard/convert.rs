@@ -9,7 +9,8 @@ use kelp_state::shard::Split;
 use kelp_state::{
     GroupId, Member, MembershipPayload, MembershipRecord, MetaKey, NodeId, StateError, StateView,
 };
-use kelp_storage::{Keyspace, Log, WriteBatch};
+use kelp_storage::raft::Log;
+use kelp_storage::{Keyspace, WriteBatch};
 use tokio::sync::Notify;
 
 use crate::base::error::StartError;

@@ -4,7 +4,8 @@ use kelp_seams::SteppedExecutor;
 use kelp_state::shard::{FIRST_SHARD, Suspension};
 use kelp_state::testing::position;
 use kelp_state::{AppliedRecord, GroupId, MembershipPayload, MembershipRecord, MetaKey};
-use kelp_storage::{Log, LogEntry, LogNumber, LogPosition, WriteBatch};
+use kelp_storage::WriteBatch;
+use kelp_storage::raft::{Log, LogEntry, LogNumber, LogPosition};
 
 use super::start::empty_parts;
 use super::*;

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use kelp_state::GroupId;
-use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, Vfs};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Seams};
 use openraft::raft::AppendEntriesRequest;
 
 use super::*;

@@ -11,7 +11,8 @@ async fn marks_agree_with_the_status_and_stay_in_order() {
         cluster.put(&format!("key-{number}"), "value").await;
         for node in cluster.live() {
             let now = cluster.raft(node).inspect();
-            let index = |position: Option<kelp_storage::LogPosition>| position.map(|at| at.index);
+            let index =
+                |position: Option<kelp_storage::raft::LogPosition>| position.map(|at| at.index);
             let committed = index(now.committed.max(now.core_committed));
             assert!(now.applied <= now.written && now.written <= committed);
             assert!(index(now.committed) <= index(now.last));

@@ -6,7 +6,7 @@ mod crashes;
 use kelp_redis::acl::Rights;
 use kelp_state::testing::keyspace;
 use kelp_state::{CountUpkeep, KeyScope, ScanRange};
-use kelp_storage::{Fault, FaultOperation, FaultRule};
+use kelp_storage::testing::{Fault, FaultOperation, FaultRule};
 
 use super::*;
 

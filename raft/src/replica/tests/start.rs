@@ -7,9 +7,9 @@ use futures_util::future::BoxFuture;
 use kelp_seams::SteppedExecutor;
 use kelp_state::testing::{self, SteppedDatabase, position};
 use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
-use kelp_storage::{
-    EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber, MemFs, WriteBatch,
-};
+use kelp_storage::WriteBatch;
+use kelp_storage::raft::{EntryTerm, LogEntry, LogNumber};
+use kelp_storage::testing::{Fault, FaultOperation, FaultRule, MemFs};
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use super::*;

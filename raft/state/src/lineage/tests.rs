@@ -1,4 +1,5 @@
-use kelp_storage::{DatabaseId, EntryTerm, LogPosition};
+use kelp_storage::DatabaseId;
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 use super::*;
 use crate::model::{LogIndex, NodeId, ReplicatedTime};

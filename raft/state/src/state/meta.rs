@@ -5,7 +5,8 @@
 //! and time, and the chain record carries its own index.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_storage::{DatabaseId, EntryTerm, LogPosition};
+use kelp_storage::DatabaseId;
+use kelp_storage::raft::{EntryTerm, LogPosition};
 
 use crate::model::{
     ChainHash, DecodeError, KEY_BYTES_MAX, LogIndex, MachineClock, NodeId, ReplicatedTime,

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::mutant;
+use kelp_storage::raft::LogPosition;
 use kelp_storage::{
-    Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, RangeIterator, ReadView,
-    StorageError,
+    Cached, Database, DatabaseId, Direction, Keyspace, RangeIterator, ReadView, StorageError,
 };
 
 use super::StateError;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_redis::Request;
 use kelp_seams::SteppedExecutor;
-use kelp_storage::{Database, DatabaseOptions, FaultFs, Keyspace, MemFs};
+use kelp_storage::testing::{FaultFs, MemFs};
+use kelp_storage::{Database, DatabaseOptions, Keyspace};
 use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
 use crate::features::REDIS_FEATURES;

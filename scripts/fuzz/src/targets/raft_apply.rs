@@ -6,10 +6,9 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 use kelp_state::{ApplyError, EntryApplier, EntryOutcome};
-use kelp_storage::{
-    Database, DatabaseOptions, EntryTerm, IndexedBatch, Keyspace, LogIndex, LogPosition, MemFs,
-    Seams,
-};
+use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, IndexedBatch, Keyspace, Seams};
 
 /// The database is kept because the keyspace lives in it.
 static EMPTY_STATE: LazyLock<(Database, Keyspace)> = LazyLock::new(|| {

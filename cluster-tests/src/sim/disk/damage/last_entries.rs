@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use kelp_storage::{MemFs, Vfs};
+use kelp_storage::seams::Vfs;
+use kelp_storage::testing::MemFs;
 
 use super::{Damage, DamageDone, long, witnessed_bytes};
 use crate::sim::SimRng;

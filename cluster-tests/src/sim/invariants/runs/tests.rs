@@ -1,7 +1,7 @@
 //! Compares the runs with a log that changes randomly between updates.
 
 use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection};
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 
 use super::*;
 use crate::sim::SimRng;

@@ -10,7 +10,7 @@ use kelp_raft::{
 };
 use kelp_seams::Monotonic;
 use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogPosition};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sim::Trace;

@@ -14,7 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic, WallMillis};
-use kelp_storage::{Seams, Vfs};
+use kelp_storage::Seams;
+use kelp_storage::seams::Vfs;
 use rusty_s3::Credentials;
 
 use crate::error::Result;

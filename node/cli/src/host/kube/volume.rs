@@ -13,7 +13,9 @@ use kelp_server::process::set_aside::SetAside;
 use kelp_server::process::{IDENTITY_FILE, removal, seams};
 use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_state::{Boot, DatabaseId, NodeId, Position, Term};
-use kelp_storage::{Database, DatabaseOptions, Inspection, RealFs, Renewal};
+use kelp_storage::raft::Renewal;
+use kelp_storage::seams::RealFs;
+use kelp_storage::{Database, DatabaseOptions, Inspection};
 
 use crate::host::restore::directory::{UNFINISHED, move_into_place};
 

@@ -8,7 +8,8 @@ use kelp_raft::owner_of;
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::process::{IDENTITY_FILE, seams};
 use kelp_state::{Boot, ClusterId, DatabaseId, NodeId};
-use kelp_storage::{OpenError, Renewal};
+use kelp_storage::OpenError;
+use kelp_storage::raft::Renewal;
 
 /// A directory that is about to be reset, and its owner. It stays locked meanwhile.
 pub(crate) struct Rebuild {

@@ -11,7 +11,8 @@ use kelp_seams::{Clock, SystemClock, WallMillis};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, origin, seams};
 use kelp_server::replica::features::readable_by_all;
-use kelp_storage::{Database, DatabaseOptions, OpenError, RealFs, Vfs};
+use kelp_storage::seams::{RealFs, Vfs};
+use kelp_storage::{Database, DatabaseOptions, OpenError};
 
 /// Returns a report on the node's log and members. With `is_wanted`, makes it the only member.
 pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> {

@@ -11,7 +11,7 @@ use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, identity};
 use kelp_server::replica::restored;
 use kelp_state::{ClusterId, Member, NodeId, Revision};
-use kelp_storage::{RealFs, Vfs};
+use kelp_storage::seams::{RealFs, Vfs};
 
 use super::RestoreArgs;
 use super::origin::{Origin, failure};

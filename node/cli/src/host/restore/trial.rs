@@ -5,7 +5,7 @@ use std::path::Path;
 use kelp_command::{Failure, files};
 use kelp_raft::RestoreAs;
 use kelp_state::{GroupId, Revision};
-use kelp_storage::RealFs;
+use kelp_storage::seams::RealFs;
 
 use super::directory::{UNFINISHED, check_empty};
 use super::origin::Origin;

@@ -7,7 +7,8 @@ use kelp_backup::{Repository, Target, is_shard_folder, shard_path};
 use kelp_command::{Environment, Failure};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{GroupId, StateError, StateView};
-use kelp_storage::{BackupFolder, RealFs};
+use kelp_storage::BackupFolder;
+use kelp_storage::seams::RealFs;
 
 use super::generations::{self, Listed};
 use super::{BackupSummary, backup_failure, with_progress};

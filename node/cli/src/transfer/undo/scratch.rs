@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use indicatif::HumanBytes;
 use kelp_command::failure::plain;
 use kelp_command::{Failure, files, terminal};
-use kelp_storage::{Backup, RealFs, Vfs as _};
+use kelp_storage::Backup;
+use kelp_storage::seams::{RealFs, Vfs as _};
 
 const PREFIX: &str = "kelp-undo-";
 /// Locked while its process lives.

@@ -10,9 +10,9 @@ use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 use kelp_state::{
     CommandReply, EntryApplier, ReplyStatus, ScanRange, StateView, SubBatch, SubBatchOutcome,
 };
-use kelp_storage::{
-    Database, DatabaseOptions, EntryTerm, IndexedBatch, Keyspace, LogPosition, MemFs, Seams,
-};
+use kelp_storage::raft::{EntryTerm, LogPosition};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, IndexedBatch, Keyspace, Seams};
 
 use super::draws::Draws;
 use super::scenario::{Scenario, append, delete, own, put, read, write};

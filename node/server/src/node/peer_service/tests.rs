@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use kelp_raft::{Raft, Timing};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor, WallMillis};
 use kelp_state::{BatchNumber, Boot, GroupId, SubBatch, SubBatchId};
-use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarantine, Seams};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, Quarantine, Seams};
 
 use super::*;
 use crate::node::{EntryLimits, GROUP};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use kelp_storage::{Reserve, Seams};
+use kelp_storage::Seams;
+use kelp_storage::raft::Reserve;
 use tokio::sync::watch;
 
 use super::StartedParts;

@@ -180,7 +180,8 @@ mod tests {
     use std::sync::Arc;
 
     use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
-    use kelp_storage::{Database, DatabaseOptions, MemFs, Seams};
+    use kelp_storage::testing::MemFs;
+    use kelp_storage::{Database, DatabaseOptions, Seams};
 
     use super::*;
 

@@ -8,7 +8,8 @@ use futures_util::FutureExt;
 use kelp_admin::lock::lock;
 use kelp_backup::{GenerationName, NewGeneration, RepositoryError, Retention, Writer};
 use kelp_state::{Position, StateView};
-use kelp_storage::{Backup, PinnedVersion};
+use kelp_storage::Backup;
+use kelp_storage::raft::PinnedVersion;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::leader::{CLUSTER_TIME_MAX, Failure, Leader, Part};

@@ -6,7 +6,8 @@ use kelp_backup::Target;
 use kelp_raft::Timing;
 use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
 use kelp_state::{Boot, Member};
-use kelp_storage::{Database, DatabaseOptions, MemFs, Seams};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Seams};
 
 use super::*;
 use crate::replica::proposer::outbox::OutboxLimits;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use kelp_raft::{PeerBus, PeerClass, Raft, RaftStatus, Role};
 use kelp_seams::{Clock, Executor, Monotonic};
 use kelp_state::{GroupId, NodeId};
-use kelp_storage::{Database, Reserve};
+use kelp_storage::Database;
+use kelp_storage::raft::Reserve;
 
 use super::message::{self, Answer};
 use super::{DiskSpace, OWN_REFUSAL, REPORT_AGE_MAX};

@@ -12,7 +12,8 @@ use kelp_admin::lock::lock;
 use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, Raft, SendPermit};
 use kelp_seams::{Clock, Executor, mutant};
 use kelp_state::{Boot, GroupId, NodeId};
-use kelp_storage::{Damage, DamageKind, Database, LogPosition, StorageError};
+use kelp_storage::raft::LogPosition;
+use kelp_storage::{Damage, DamageKind, Database, StorageError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 

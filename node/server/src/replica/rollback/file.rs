@@ -10,7 +10,8 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut};
 use kelp_seams::ColdCollect;
 use kelp_state::{Boot, DatabaseId, NodeId};
-use kelp_storage::{EntryTerm, LogIndex, LogPosition, Vfs, VfsFile};
+use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
+use kelp_storage::seams::{Vfs, VfsFile};
 use sha2::{Digest, Sha256};
 
 use super::position::DiskPosition;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kelp_admin::lock::lock;
 use kelp_seams::Executor;
 use kelp_state::{DatabaseId, NodeId};
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 

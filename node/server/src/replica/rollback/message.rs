@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::NODE_KIND_FIRST;
 use kelp_seams::WallMillis;
 use kelp_state::{Boot, GroupId};
-use kelp_storage::{EntryTerm, LogIndex, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
 
 use super::position::DiskPosition;
 use crate::replica::envelope::{Envelope, MessageError};

@@ -2,7 +2,7 @@
 
 use kelp_raft::DiskEnd;
 use kelp_state::Boot;
-use kelp_storage::{EntryTerm, LogIndex, LogPosition};
+use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
 
 /// The durable progress of a node's disk. It never decreases if the disk keeps synced data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::Engine;

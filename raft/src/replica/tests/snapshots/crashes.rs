@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use kelp_seams::SeededRng;
 use kelp_state::GroupId;
 use kelp_state::testing::{SteppedDatabase, seed_count};
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use kelp_redis::Request;
 use kelp_redis::layout::{ELEMENT, RECORD, owner_of};
-use kelp_storage::{Fault, FaultOperation, FaultRule};
+use kelp_storage::testing::{Fault, FaultOperation, FaultRule};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! The bytes of keys and records, and the inputs that they refuse.
 
 use kelp_seams::MachineBoot;
-use kelp_storage::LogPosition;
+use kelp_storage::raft::LogPosition;
 use proptest::collection::vec;
 use proptest::prelude::*;
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 use serde_json::{Map, Value};
 use ureq::http::Uri;
 

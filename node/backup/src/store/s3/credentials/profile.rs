@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 
 use super::source::Issued;
 use super::text_file;

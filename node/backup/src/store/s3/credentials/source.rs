@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kelp_seams::WallMillis;
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 use rusty_s3::{Bucket, Credentials};
 
 use super::container::Container;

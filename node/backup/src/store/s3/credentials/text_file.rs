@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 
 use crate::error::{RepositoryError, Result};
 

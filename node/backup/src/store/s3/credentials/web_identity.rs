@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use kelp_storage::Vfs;
+use kelp_storage::seams::Vfs;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::provider::{self, Protocol, Provider};

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use kelp_seams::{Monotonic, SeededRng, SystemClock, ThreadExecutor};
 use kelp_state::{GroupId, ScanRange, StateKey, StateReader};
-use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, WriteBatch};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{Database, DatabaseOptions, Seams, WriteBatch};
 use kelp_wire::{DecodeResponse, FrameLimits, Opcode, RequestId, ScanEntries, decode_response};
 
 use super::*;

@@ -8,7 +8,8 @@ use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
 use kelp_state::{
     BatchNumber, Boot, EntryBuilder, GroupId, LogIndex, Operation, SubBatchBuilder, SubBatchId,
 };
-use kelp_storage::{DatabaseOptions, MemFs, Seams, WriteBatch};
+use kelp_storage::testing::MemFs;
+use kelp_storage::{DatabaseOptions, Seams, WriteBatch};
 use tokio::sync::mpsc;
 
 use super::*;

@@ -1,4 +1,4 @@
-use kelp_storage::MemFs;
+use kelp_storage::testing::MemFs;
 
 use super::*;
 use crate::golden;
