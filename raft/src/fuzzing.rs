@@ -1,4 +1,4 @@
-//! Fuzzing entry points for private decoders; not a stable API. A decoder must not panic or
+//! Fuzzing entry points for private decoders. A decoder must not panic or
 //! allocate disproportionately, and accepted input must survive a round trip.
 
 use bytes::Bytes;

@@ -44,7 +44,6 @@
 
 mod applier;
 mod base;
-#[doc(hidden)]
 pub mod fuzzing;
 mod log;
 mod network;
@@ -58,12 +57,9 @@ mod testing;
 
 pub use applier::integrity::RangeHash;
 pub use applier::observer::{ApplyObserver, ChangeListener, OwnSubBatch};
-#[doc(hidden)]
 pub use applier::write_volume::WriteVolume;
 pub use base::error::{ProposeError, RaftError, ReadError, StartError};
-#[doc(hidden)]
 pub use base::task::copy_step;
-#[doc(hidden)]
 pub use base::ticks::Ticks;
 pub use base::timing::Timing;
 pub use log::sync_mode::{SyncMode, SyncModeError};

@@ -231,7 +231,6 @@ impl Raft {
     }
 
     /// The deadlines for the periodic tasks of this node.
-    #[doc(hidden)]
     pub fn ticks(&self) -> Ticks {
         self.inner.links.ticks
     }

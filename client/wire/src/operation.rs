@@ -163,7 +163,6 @@ impl<'a> From<Operation<'a>> for Step<'a> {
 
 impl<'a> Step<'a> {
     /// Its key and its value, or the two ends of its range.
-    #[doc(hidden)]
     pub fn bytes(self) -> (&'a [u8], &'a [u8]) {
         match self {
             Self::Operation(Operation::Put { key, value }) => (key, value),
@@ -173,7 +172,6 @@ impl<'a> Step<'a> {
     }
 
     /// The same step with other [`Step::bytes`].
-    #[doc(hidden)]
     pub fn with_bytes<'b>(self, key: &'b [u8], value: &'b [u8]) -> Step<'b> {
         Step::Operation(match self {
             Self::Increment { delta, .. } => return Step::Increment { key, delta },

@@ -20,16 +20,12 @@ use rcgen::{
 
 mod bundle;
 mod error;
-#[doc(hidden)]
 pub mod expiry;
 mod files;
-#[doc(hidden)]
 pub mod layout;
 mod names;
-#[doc(hidden)]
 pub mod pem;
 mod public_key;
-#[doc(hidden)]
 pub mod revocation_lists;
 mod summary;
 #[cfg(test)]
@@ -37,14 +33,10 @@ mod tests;
 
 pub use bundle::{Bundle, BundleKind};
 pub use error::CertsError;
-#[doc(hidden)]
 pub use files::read_public;
-#[doc(hidden)]
 pub use names::is_internal_name;
 pub use names::{Identity, client_name, node_name};
-#[doc(hidden)]
 pub use summary::summarize;
-#[doc(hidden)]
 pub use summary::summarize_der;
 pub use summary::{CertificateSummary, describe};
 
@@ -121,7 +113,6 @@ pub fn init_authority(
 }
 
 /// The id of a new cluster.
-#[doc(hidden)]
 pub fn random_cluster(rng: &dyn Rng) -> ClusterId {
     let mut cluster = [0; 16];
     rng.fill(&mut cluster);
@@ -231,7 +222,6 @@ impl Authority {
     }
 
     /// Certifies the public key of a node, which keeps the private key. Both texts are PEM.
-    #[doc(hidden)]
     pub fn sign_node(
         &self,
         request: &NodeRequest,
@@ -298,7 +288,6 @@ impl Authority {
     }
 }
 
-#[doc(hidden)]
 pub fn generate_key() -> Result<KeyPair, CertsError> {
     Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }

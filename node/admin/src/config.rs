@@ -7,5 +7,4 @@ pub mod layers;
 pub mod members;
 pub mod options;
 pub mod quantity;
-#[doc(hidden)]
 pub mod variables;

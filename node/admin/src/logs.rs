@@ -83,7 +83,6 @@ pub fn init(format: LogFormat, filter: &str) -> Result<(), LogsError> {
 static HAS_STANDARD_ERROR: AtomicBool = AtomicBool::new(false);
 
 /// Writes an audit record as one line of JSON, whatever the log's format, filter and rate limits.
-#[doc(hidden)]
 pub fn audit_record(record: &str) {
     if HAS_STANDARD_ERROR.load(Ordering::Relaxed) {
         let line = format!("{{\"audit\":{record}}}\n");

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::members::host_of;
 
-#[doc(hidden)]
 mod backups;
 pub(crate) mod setup;
 
@@ -52,7 +51,6 @@ pub struct ReportedMember {
 
 impl ReportedMember {
     /// Whether one of its addresses has this host.
-    #[doc(hidden)]
     pub fn is_at(&self, host: &str) -> bool {
         [&self.client, &self.peer, &self.http]
             .iter()
@@ -221,7 +219,6 @@ impl StatusReport {
 
 /// The whole reply: the report, and the parts that its public fields do not cover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct FullStatus {
     #[serde(flatten)]
     pub report: StatusReport,
@@ -255,7 +252,6 @@ pub struct FullStatus {
 impl FullStatus {
     /// The release that the node runs. Both earlier ones call themselves 0.1.0, but only 0.2.0
     /// reports `access`.
-    #[doc(hidden)]
     pub fn release(&self) -> &str {
         match (&self.version, &self.access) {
             (Some(version), _) => version,
@@ -264,7 +260,6 @@ impl FullStatus {
         }
     }
 
-    #[doc(hidden)]
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("numbers and texts always encode")
     }
@@ -272,7 +267,6 @@ impl FullStatus {
 
 /// Whether the cluster is open, and which clients depend on that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ReportedAccess {
     /// Which of `default` and `legacy` admit clients that no user names.
     pub open_users: Vec<String>,
@@ -284,7 +278,6 @@ pub struct ReportedAccess {
 
 /// A client that has logged in as `default` without a password, or as `legacy`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ReportedOpenClient {
     pub user: String,
     pub address: IpAddr,

@@ -54,7 +54,6 @@ pub use until::{Goal, parse_until};
 pub use writer::{Added, NewGeneration, Writer};
 
 /// Decodes any bytes as each kind of object, also with a correct checksum.
-#[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     let renewed = frame::renew_checksum(bytes);
     for bytes in [bytes, &renewed] {

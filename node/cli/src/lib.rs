@@ -18,7 +18,6 @@ mod completion;
 mod dashes;
 mod data;
 mod dev;
-#[doc(hidden)]
 pub mod fuzzing;
 mod help;
 mod host;

@@ -8,7 +8,6 @@ use kelp_storage::OpenError;
 
 mod client;
 
-#[doc(hidden)]
 pub use client::{unreached_hint, with_hint};
 
 /// The exit codes of every command. `kelp status` gives 1 and 2 its own meaning: degraded, and no
@@ -93,13 +92,11 @@ impl Failure {
     }
 
     /// A refusal that a retry does not change.
-    #[doc(hidden)]
     pub fn refused(message: impl Into<String>) -> Self {
         Self::new(Exit::Refused, message)
     }
 
     /// Something cannot be reached now; nothing was executed.
-    #[doc(hidden)]
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(Exit::Unavailable, message)
     }
@@ -137,7 +134,6 @@ impl Failure {
     }
 
     /// A file that the user has named, and whose contents do not serve.
-    #[doc(hidden)]
     pub fn unusable(path: &std::path::Path, problem: impl std::fmt::Display) -> Self {
         Self::usage(format!("{}: {problem}", path.display()))
     }
@@ -170,7 +166,6 @@ impl From<RdbError> for Failure {
 }
 
 /// Advice for an unusable `--dir`.
-#[doc(hidden)]
 pub fn directory_hint(kind: io::ErrorKind) -> &'static str {
     match kind {
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
@@ -183,7 +178,6 @@ pub fn directory_hint(kind: io::ErrorKind) -> &'static str {
 }
 
 /// The text of an I/O error, starting in lower case and without the OS error code.
-#[doc(hidden)]
 pub fn plain(error: &io::Error) -> String {
     lower_first(&without_number(&error.to_string()))
 }

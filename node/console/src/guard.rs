@@ -59,6 +59,7 @@ pub struct Site<'a> {
 /// A request that has passed the guard, with its whole body.
 #[derive(Debug)]
 pub struct Guarded {
+    /// The method, the path and the headers.
     pub head: Parts,
     /// Empty, or declared as JSON.
     pub body: Bytes,

@@ -1,4 +1,4 @@
-//! Entry points for benchmarks of private code. Not part of the stable API.
+//! Entry points for benchmarks of private code.
 
 use kelp_wire::{HEARTBEAT_MAC_BYTES, HeartbeatKeyId};
 

@@ -6,7 +6,6 @@
 //! value came from; [`settings`] turns the merged text into typed, checked values and lists *all*
 //! problems at once. Nothing here opens a socket or a data directory.
 
-#[doc(hidden)]
 pub mod memory;
 pub mod settings;
 

@@ -1,5 +1,5 @@
 //! Fuzzing entry points for private decoders, which must not panic or over-allocate, and must
-//! round-trip the input they accept. Not part of the stable API.
+//! round-trip the input they accept.
 
 use std::sync::Arc;
 

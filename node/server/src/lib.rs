@@ -2,29 +2,24 @@
 //!
 //! ARCHITECTURE.md lists the folders in the order in which they may import each other.
 
-#[doc(hidden)]
+#![expect(
+    missing_docs,
+    reason = "no user calls this crate, and many fields need only their names"
+)]
+
 pub mod access;
-#[doc(hidden)]
 pub mod base;
-#[doc(hidden)]
 pub mod benching;
 pub mod config;
-#[doc(hidden)]
 pub mod fuzzing;
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub mod golden;
 pub mod node;
 pub mod observe;
 pub mod peer;
-#[doc(hidden)]
 pub mod ports;
-#[doc(hidden)]
 pub mod process;
-#[doc(hidden)]
 pub mod replica;
-#[doc(hidden)]
 pub mod security;
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub mod testing;

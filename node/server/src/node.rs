@@ -58,14 +58,12 @@ use vital::VitalTasks;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
 pub use crate::ports::redis_port::{Endpoint, RedisListener, RespOrder, RespOutage};
-#[doc(hidden)]
 pub use crate::replica::backups::BackupSchedule;
 pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
 
 /// The number of a node's log and state, whatever its shard.
-#[doc(hidden)]
 pub const GROUP: GroupId = GroupId::new(0);
 
 /// The file that completes the creation of a database.
@@ -147,16 +145,12 @@ pub struct NodeOptions {
     /// sizes are those for 1 GiB. With `None`, only [`NodeLimits`] apply.
     pub memory_bytes: Option<u64>,
     /// The backups that the cluster takes itself.
-    #[doc(hidden)]
     pub backups: Option<BackupSchedule>,
     /// For tests: replaces the 10 s in which a client must complete a frame or a login.
-    #[doc(hidden)]
     pub frame_time_max: Option<Duration>,
     /// Makes the console on the HTTP port; `None` leaves it out.
-    #[doc(hidden)]
     pub console: Option<OpenConsole>,
     /// The names and texts of the options that new nodes should have too.
-    #[doc(hidden)]
     pub inherited: Vec<(String, String)>,
 }
 
@@ -391,7 +385,6 @@ impl Node {
     }
 
     /// Returns what the node knows of the scheduled backups, whenever it is called. For tests.
-    #[doc(hidden)]
     pub fn backup_reports(&self) -> Arc<dyn Fn() -> Option<ReportedBackups> + Send + Sync> {
         let (backups, clock) = (
             Arc::clone(&self.backups.backups),

@@ -28,7 +28,6 @@ mod access;
 mod activity;
 mod certificate;
 mod collect;
-#[doc(hidden)]
 pub mod history;
 mod leader;
 mod memory;
@@ -56,7 +55,6 @@ pub(crate) use relay::RelayMetrics;
 pub use requests::RequestMetrics;
 pub use resp::RespMetrics;
 pub(crate) use resp::{CommandResult, ReadAhead};
-#[doc(hidden)]
 pub use traffic::{FAILURES, RequestKind};
 
 /// The metrics of one node. Cheap to clone.

@@ -21,7 +21,6 @@ mod context;
 mod dial;
 mod directory;
 mod frame;
-#[doc(hidden)]
 pub mod heartbeat;
 mod link;
 mod links;

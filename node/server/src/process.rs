@@ -33,20 +33,16 @@ use crate::replica::quarantine::replacement_text;
 use crate::security::tls::CertificateFiles;
 
 mod background;
-#[doc(hidden)]
 pub mod backups;
 pub mod catch_up;
 mod failure;
-#[doc(hidden)]
 pub mod faults;
-#[doc(hidden)]
 pub mod founding;
 mod hangup;
 mod options;
 pub mod origin;
 mod ports;
 pub mod removal;
-#[doc(hidden)]
 pub mod set_aside;
 mod shutdown;
 

@@ -17,7 +17,6 @@ pub(crate) mod proposer;
 pub(crate) mod quarantine;
 mod read_views;
 pub(crate) mod reclaim;
-#[doc(hidden)]
 pub mod restored;
 pub(crate) mod rollback;
 pub(crate) mod shard;

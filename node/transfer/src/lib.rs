@@ -1,22 +1,21 @@
 //! Moves many records between Kelp and the outside: import, export and the load of `kelp bench`.
 //!
 //! The crate is a client of the cluster. It knows neither the server nor the grammar of the command
-//! line, and nothing in it is a stable API.
+//! line.
 //!
 //! Each entry point blocks until its work is done. An `async fn` would be compiled in the crate that
 //! awaits it, and the command line is not optimised.
 
-#[doc(hidden)]
+#![expect(
+    missing_docs,
+    reason = "no user calls this crate, and many fields need only their names"
+)]
+
 pub mod bench;
 mod destination;
-#[doc(hidden)]
 pub mod export;
-#[doc(hidden)]
 pub mod import;
-#[doc(hidden)]
 pub mod record;
-#[doc(hidden)]
 pub mod redis_call;
 mod system;
-#[doc(hidden)]
 pub mod text;

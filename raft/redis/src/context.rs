@@ -160,7 +160,6 @@ impl<'a> Context<'a> {
     }
 
     /// Has `slots` follow the request, if the slot rule is enabled or is being checked.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn with_slot_check(mut self, slots: Option<&'a SlotCheck>) -> Self {
@@ -170,7 +169,6 @@ impl<'a> Context<'a> {
 
     /// Leaves out `Event::Changed`, for a caller that reads [`Overlay::written_records`] instead.
     /// Those records have a complete head.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn without_change_events(mut self) -> Self {

@@ -18,7 +18,6 @@ use crate::{
 };
 
 pub use candidates::{Candidates, Rank};
-#[doc(hidden)]
 pub use survey::Survey;
 
 /// A step of a walk reads about this many bytes, which takes milliseconds.
@@ -86,7 +85,6 @@ impl Walk {
     }
 
     /// Like `step`, and neither returns other keys than the wanted ones nor reads their elements.
-    #[doc(hidden)]
     pub fn step_among<'a>(
         &mut self,
         scan: &dyn Fn(Span) -> Rows<'a>,

@@ -18,7 +18,6 @@ use crate::{Context, Kind, Outcome, Reply, Request, Result, Value};
 
 impl Context<'_> {
     /// Fetches for `request`. The caller must drop the overlay; of the outcome only the work counts.
-    #[doc(hidden)]
     pub fn fetch(self, request: &Request) -> Result<Outcome> {
         self.run(|context| {
             (context.version, context.is_nested) = (request.version, request.is_transaction);

@@ -172,7 +172,6 @@ impl From<&Value> for Head {
 }
 
 /// Whether an encoded record is that of a string in segments, or of a collection with an id.
-#[doc(hidden)]
 #[inline]
 pub fn names_rows(record: &[u8]) -> bool {
     match record.first() {

@@ -17,21 +17,23 @@
 //!   feature version.
 //! - All work is charged to a budget, which bounds time and memory.
 
+#![expect(
+    missing_docs,
+    reason = "no user calls this crate, and many fields need only their names"
+)]
+
 pub mod acl;
 pub mod arguments;
 pub mod cluster;
 mod collection;
-#[doc(hidden)]
 pub mod command;
 mod connection;
 mod context;
 mod ending;
 mod error;
 mod event;
-#[doc(hidden)]
 pub mod event_channels;
 pub mod eviction;
-#[doc(hidden)]
 pub mod expiry_index;
 mod fetch;
 mod glob;
@@ -40,29 +42,22 @@ pub mod layout;
 mod lookups;
 mod name_map;
 mod number;
-#[doc(hidden)]
 pub mod opcode;
 mod overlay;
-#[doc(hidden)]
 pub mod own;
-#[doc(hidden)]
 pub mod prefetch;
 mod pubsub;
 pub mod rdb;
 mod reply;
 mod request;
-#[doc(hidden)]
 pub mod route;
 mod scan_cache;
 mod script;
-#[doc(hidden)]
 pub mod segments;
 mod sentinel;
 mod server;
 pub mod settings;
-#[doc(hidden)]
 pub mod shape;
-#[doc(hidden)]
 pub mod shard;
 mod sink;
 mod sort;
@@ -79,9 +74,7 @@ mod types;
 pub use context::{
     Blocked, ClaimWait, Context, Environment, HELD_BYTES_MAX, Outcome, REPLY_BYTES_MAX, WORK_MAX,
 };
-#[doc(hidden)]
 pub use context::{ReadCall, ReadOutcome};
-#[doc(hidden)]
 pub use ending::{Ending, KeyName};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
@@ -92,7 +85,6 @@ pub use keys::staging::{
     staged_targets, visit_collections,
 };
 pub use layout::{Deadline, Kind, Value};
-#[doc(hidden)]
 pub use lookups::Lookups;
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;

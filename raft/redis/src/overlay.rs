@@ -270,7 +270,6 @@ impl Overlay {
 
     /// The keys of the records that the running request has set or deleted, with their values now.
     /// The database and the user key start at bytes 1 and 2.
-    #[doc(hidden)]
     pub fn written_records(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
         self.undo_points.iter().filter_map(|(position, _)| {
             let (key, point) = self.points.at(*position);

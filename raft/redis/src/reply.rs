@@ -131,7 +131,6 @@ impl Reply {
     }
 
     /// The capacity for its encoding. A buffer that has to grow holds a large reply twice.
-    #[doc(hidden)]
     #[inline]
     pub fn buffer_bytes(&self) -> usize {
         // `bytes` allows three digits for a length, and the encoder reserves more than it writes.
@@ -208,7 +207,6 @@ impl Reply {
     ///
     /// # Errors
     /// `InvalidData` when the input is no reply.
-    #[doc(hidden)]
     pub fn take(input: &mut BytesMut) -> io::Result<Option<Self>> {
         let all = std::mem::take(input).freeze();
         let mut rest = all.clone();

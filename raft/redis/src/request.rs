@@ -141,7 +141,6 @@ impl Request {
     }
 
     /// Like `decode`, and reuses the vectors of this request. After an error it is invalid.
-    #[doc(hidden)]
     pub fn decode_in_place(&mut self, mut body: Bytes) -> Result<()> {
         let flags = body.try_get_u8()?;
         self.listed_slots = if flags & FLAG_SLOTS == 0 {

@@ -45,7 +45,6 @@ pub trait Store {
     /// Lends the value of `key` to `read`, if it has one. That saves a copy.
     ///
     /// `read` may run under a lock of the store. It must be short, and must not use the store.
-    #[doc(hidden)]
     fn with_value(&self, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<()> {
         if let Some(value) = self.get(key)? {
             read(&value);
@@ -57,12 +56,10 @@ pub trait Store {
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_>;
 
     /// Says that `keys` will be read next. A store may load them faster together.
-    #[doc(hidden)]
     fn prefetch(&self, _keys: &mut dyn Iterator<Item = &[u8]>) {}
 
     /// Appends the values of `span`, which is not empty, in key order. A store can save the cost of the
     /// keys here. `charge` first gets the bytes of each key and value, and its error ends the scan.
-    #[doc(hidden)]
     fn scan_values(
         &self,
         span: Span,
@@ -78,7 +75,6 @@ pub trait Store {
     }
 
     /// Like `scan_values`, and lends each value to `visit`, behind the length of its key.
-    #[doc(hidden)]
     fn visit_values(
         &self,
         span: Span,

@@ -47,7 +47,6 @@ pub trait ChangeListener: Send + Sync {
     fn proposed(&self, _events: &[kelp_redis::Event]) {}
 
     /// Takes the place of `proposed`, on each node, for an entry that has raised the count.
-    #[doc(hidden)]
     fn counted(&self, _count: PublishCount, events: &[kelp_redis::Event], is_proposed: bool) {
         if is_proposed {
             self.proposed(events);

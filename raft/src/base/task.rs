@@ -11,7 +11,6 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
 
 /// Runs a step that copies about `bytes`. If those are many, another thread takes over the worker's
 /// tasks meanwhile: a node may have one worker, and several such copies outlast an election timeout.
-#[doc(hidden)]
 #[inline]
 pub fn copy_step<T>(bytes: usize, step: impl FnOnce() -> T) -> T {
     if bytes <= COMMAND_BYTES_MAX {

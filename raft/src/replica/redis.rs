@@ -32,7 +32,6 @@ impl Raft {
     }
 
     /// The applied slot rule.
-    #[doc(hidden)]
     #[inline]
     pub fn slot_guard(&self) -> &Arc<SlotGuard> {
         &self.inner.published.slot_guard
@@ -49,7 +48,6 @@ impl Raft {
     }
 
     /// The counts of this replica's keys. A caller that uses them must run their upkeep.
-    #[doc(hidden)]
     pub fn counts(&self) -> &Arc<StateCounts> {
         &self.inner.published.counts
     }

@@ -25,19 +25,16 @@ impl Raft {
     }
 
     /// What it has applied about shards; `None` before the first split is planned.
-    #[doc(hidden)]
     pub fn shard_state(&self) -> Option<Arc<ShardState>> {
         self.inner.published.shards.borrow().clone()
     }
 
     /// Follows [`Raft::shard_state`]. A change comes just before the state that has it is visible.
-    #[doc(hidden)]
     pub fn shard_watch(&self) -> watch::Receiver<Option<Arc<ShardState>>> {
         self.inner.published.shards.subscribe()
     }
 
     /// Resolves when the node must restart, to continue in another group.
-    #[doc(hidden)]
     pub async fn wants_restart(&self) {
         let mut is_halted = self.inner.published.is_halted.subscribe();
         drop(is_halted.wait_for(|is_halted| *is_halted).await);
@@ -48,7 +45,6 @@ impl Raft {
 
     /// Takes note of a Raft message from another group. Only its members get one, so a node without
     /// a log and without a shard stores that group, and restarts.
-    #[doc(hidden)]
     pub async fn enter_if_empty(&self, group: GroupId) {
         let Ok(_turn) = self.inner.changing_members.try_lock() else {
             return;

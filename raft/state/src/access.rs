@@ -26,10 +26,8 @@ pub use table::{AccessTable, REMOVED_CERTIFICATES_MAX, USERS_MAX};
 pub use trust::{AUTHORITIES_MAX, Authority, REVOCATIONS_MAX, Revocation, SerialId, Trust};
 pub use user::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User, UserId};
 
-#[doc(hidden)]
 pub use audit::{AuditCounts, AuditKind};
 pub(crate) use credential::FLAG_CREDENTIAL;
 pub(crate) use needs::is_allowed;
 pub(crate) use stored::ACCESS;
-#[doc(hidden)]
 pub use stored::{trust_range, users_range};

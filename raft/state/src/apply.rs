@@ -186,28 +186,24 @@ impl EntryApplier {
 
     /// The replicated Redis settings.
     #[inline]
-    #[doc(hidden)]
     pub fn redis_settings(&self) -> kelp_redis::Settings {
         self.redis_settings
     }
 
     /// The slot rule.
     #[inline]
-    #[doc(hidden)]
     pub fn slot_rule(&self) -> &SlotRule {
         &self.slot_rule
     }
 
     /// The group's shard. The pointer changes only when the record does.
     #[inline]
-    #[doc(hidden)]
     pub fn shards(&self) -> Option<&Arc<ShardState>> {
         self.shards.as_ref()
     }
 
     /// The number of the next audit record.
     #[inline]
-    #[doc(hidden)]
     pub fn audit_end(&self) -> u64 {
         self.audit.end()
     }
@@ -235,7 +231,6 @@ impl EntryApplier {
     }
 
     /// Like `apply`, and sets `effects`.
-    #[doc(hidden)]
     pub fn apply_with_effects(
         &mut self,
         position: LogPosition,

@@ -109,7 +109,6 @@ struct State {
 
 impl Changes {
     /// Keeps about `bytes_max` bytes of changes.
-    #[doc(hidden)]
     pub fn new(bytes_max: usize) -> Self {
         let state = State {
             bytes_max,
@@ -252,7 +251,6 @@ impl Changes {
     }
 
     /// Publishes the changes of the next entry, whose last revision is `through`.
-    #[doc(hidden)]
     pub fn push(&self, mut changes: Vec<TypedChange>, through: Revision) {
         let mut state = self.lock();
         let before = std::mem::replace(&mut state.through, through);
@@ -288,7 +286,6 @@ impl Changes {
     }
 
     /// Drops all changes, after the state was loaded or replaced.
-    #[doc(hidden)]
     pub fn restart(&self, through: Revision) {
         let mut state = self.lock();
         state.clear(through);

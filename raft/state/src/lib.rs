@@ -17,6 +17,11 @@
 //!   Test: `operations_of_version_1_leave_their_golden_state`.
 //!   Test: `every_data_command_has_its_golden_reply_work_and_writes`.
 
+#![expect(
+    missing_docs,
+    reason = "no user calls this crate, and many fields need only their names"
+)]
+
 pub mod access;
 mod apply;
 mod changes;
@@ -26,11 +31,9 @@ pub mod fuzzing;
 mod lineage;
 mod model;
 mod payload;
-#[doc(hidden)]
 pub mod shard;
 mod state;
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub mod testing;
 
 pub use apply::{

@@ -90,7 +90,6 @@ pub enum StateError {
 }
 
 impl StateError {
-    #[doc(hidden)]
     pub fn corrupt(key: &[u8], source: DecodeError) -> Self {
         Self::Corrupt {
             key: Bytes::copy_from_slice(key),

@@ -8,7 +8,6 @@ use super::parser::{RespArguments, Span};
 const ARGUMENT_COUNT_MAX: usize = 8;
 
 /// A command that was parsed ahead of its turn. It is within the limits of any node.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ShortCommand {
     spans: [Span; ARGUMENT_COUNT_MAX],

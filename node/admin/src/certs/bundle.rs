@@ -50,7 +50,6 @@ impl Bundle {
     }
 
     /// Writes the bundle, replacing any existing one.
-    #[doc(hidden)]
     pub fn replace(&self, directory: &Path) -> Result<(), CertsError> {
         let (authority, certificate, key) = bundle_paths(directory, self.kind);
         for path in [authority, certificate, key] {

@@ -33,7 +33,6 @@ pub enum Identity {
 
 impl Identity {
     /// The cluster that it belongs to.
-    #[doc(hidden)]
     pub fn cluster(&self) -> Option<ClusterId> {
         match self {
             Self::Authority(cluster) | Self::Node(cluster, _) | Self::Client(cluster, _) => {

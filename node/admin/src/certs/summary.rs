@@ -32,12 +32,9 @@ pub struct CertificateSummary {
     pub server: bool,
     /// Whether it is valid for client authentication.
     pub client: bool,
-    #[doc(hidden)]
     pub is_ca: bool,
-    #[doc(hidden)]
     pub public_key: Vec<u8>,
     /// The serial number, big endian, without leading zero bytes.
-    #[doc(hidden)]
     pub serial_bytes: Vec<u8>,
     /// The issuer's subject in DER, by which revocation lists name it.
     pub(crate) issuer_der: Vec<u8>,
@@ -45,7 +42,6 @@ pub struct CertificateSummary {
 
 impl CertificateSummary {
     /// Its names in their order, without those that every node gets, and without wildcards.
-    #[doc(hidden)]
     pub fn given_hosts(&self) -> impl Iterator<Item = &str> {
         let names = self.names.iter().map(String::as_str);
         names.filter(|name| {
@@ -54,7 +50,6 @@ impl CertificateSummary {
     }
 
     /// The names of `earlier` for which this certificate is not valid.
-    #[doc(hidden)]
     pub fn lacks_names_of<'a>(&self, earlier: &'a Self) -> Vec<&'a str> {
         let covers = |own: &str, name: &str| {
             let parent = name.split_once('.').map(|(_, parent)| parent);
@@ -75,7 +70,6 @@ pub fn describe(path: &Path) -> Result<CertificateSummary, CertsError> {
 }
 
 /// Describes the first certificate in `pem`; `path` names it in errors.
-#[doc(hidden)]
 pub fn summarize(pem: &[u8], path: &Path) -> Result<CertificateSummary, CertsError> {
     let malformed = |reason: String| CertsError::Malformed {
         path: path.to_owned(),

@@ -193,7 +193,6 @@ impl Merged {
     }
 
     /// What is accepted, but probably not meant as it is taken.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let paths = self.iter().filter(|(spec, _)| home::takes_path(spec));
         let paths = paths.filter_map(|(spec, value)| home::warning(&spec.key(), &value?.text));

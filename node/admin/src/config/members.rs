@@ -29,7 +29,6 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// A member of `--join`: `[NAME=]HOST:PORT`, the peer address. The client port is one below,
     /// the HTTP port one above.
-    #[doc(hidden)]
     pub fn of_join(id: u16, text: &str) -> Result<Self, String> {
         let Some((name, peer)) = text.split_once('=') else {
             return Self::of_peer(id, text);
@@ -57,7 +56,6 @@ impl MemberSettings {
     }
 
     /// A member of `--member`: `id=1,peer=HOST:PORT[,name=..][,client=..][,http=..]`.
-    #[doc(hidden)]
     pub fn of_text(text: &str) -> Result<Self, String> {
         let (mut id, mut peer, mut name, mut client, mut http) = (None, None, None, None, None);
         for part in text.split(',') {
@@ -102,7 +100,6 @@ impl MemberSettings {
     }
 
     /// The listed addresses that do not match this node's listeners.
-    #[doc(hidden)]
     pub fn differences(
         &self,
         client: SocketAddr,
@@ -122,7 +119,6 @@ impl MemberSettings {
 }
 
 /// Checks that a name is safe for tables and metric labels.
-#[doc(hidden)]
 pub fn check_name(name: &str) -> Result<(), String> {
     let is_fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_fine) {
@@ -134,7 +130,6 @@ pub fn check_name(name: &str) -> Result<(), String> {
 }
 
 /// Checks the list for too many members, duplicates and address conflicts.
-#[doc(hidden)]
 pub fn problems_between(members: &[MemberSettings]) -> Vec<String> {
     let mut problems = Vec::new();
     if members.len() > MEMBERS_MAX {
@@ -163,7 +158,6 @@ pub fn problems_between(members: &[MemberSettings]) -> Vec<String> {
 }
 
 /// The host of `HOST:PORT`, without brackets.
-#[doc(hidden)]
 pub fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']'])

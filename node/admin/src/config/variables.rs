@@ -8,7 +8,6 @@ use super::options::{OPTIONS, OptionSpec};
 const PREFIX: &str = "KELP_";
 
 /// A message for each variable of this process that is nearly an option.
-#[doc(hidden)]
 pub fn misspelt() -> Vec<String> {
     let messages = std::env::vars_os().filter_map(|(variable, value)| {
         misspelling(&variable.to_string_lossy(), &value.to_string_lossy())

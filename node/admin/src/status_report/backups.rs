@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The progress of the backups that the cluster takes itself. Times are in Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ReportedBackups {
     pub target: String,
     /// The leader, which takes them.

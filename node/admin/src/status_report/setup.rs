@@ -32,7 +32,6 @@ const VALUES: [(&str, &[&str]); 9] = [
 
 /// What clients and backups depend on when a node takes the place of another. It has no secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ReportedSetup {
     /// By their keys in the TOML file. Equal values have equal texts. An option that has no effect on
     /// this node, or that its release does not report, is absent.

@@ -134,7 +134,6 @@ pub struct StartSettings {
     /// What is accepted, but probably not meant as it is taken.
     pub warnings: Vec<String>,
     /// The names and texts of the options that new nodes should have too.
-    #[doc(hidden)]
     pub inherited: Vec<(String, String)>,
 }
 

@@ -48,7 +48,6 @@ impl ReportRequest {
 
 /// An entry of the report [`ReportKind::SlowLog`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct SlowRequest<Key = String> {
     /// The report omits it.
     #[serde(default)]
@@ -77,7 +76,6 @@ impl<Key: DeserializeOwned> SlowRequest<Key> {
 }
 
 /// Produces the reports of this node.
-#[doc(hidden)]
 pub trait Reports: Send + Sync + 'static {
     fn report(&self, kind: ReportKind) -> String;
     /// The report for the console of another node.

@@ -19,19 +19,14 @@ use crate::base::wrong_port;
 use crate::observe::Observer;
 use crate::security::tls::{Accepted, PortStream, PortTls};
 
-#[doc(hidden)]
 pub use client::{CHALLENGE, Client, basic_login, is_basic, log_in};
-#[doc(hidden)]
 pub use console::{Console, ConsoleParts, OpenConsole};
 pub(crate) use health::HealthPort;
 
-#[doc(hidden)]
 pub mod client;
-#[doc(hidden)]
 pub mod connections;
 mod console;
 mod health;
-#[doc(hidden)]
 pub mod hosts;
 mod routes;
 #[cfg(test)]

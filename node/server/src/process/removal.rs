@@ -28,7 +28,6 @@ pub(crate) fn help(refusal: &Refusal) -> &'static str {
 }
 
 /// Writes the marker.
-#[doc(hidden)]
 pub fn mark(directory: &Path, node: NodeId) -> io::Result<()> {
     let text = format!("node {node} was removed from its cluster; this directory can be deleted\n");
     files::write_atomically(&directory.join(MARKER), text.as_bytes())

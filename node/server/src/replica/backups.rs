@@ -44,7 +44,6 @@ pub(crate) use message::{BACKUPS, Start};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where and how often a cluster takes backups.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct BackupSchedule {
     pub repository: Repository,

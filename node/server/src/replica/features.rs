@@ -22,7 +22,6 @@ pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
 };
 
 /// `options` with formats that every binary reads, until the cluster's feature version is known.
-#[doc(hidden)]
 pub fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
     DatabaseOptions {
         sstable_format: sstable_format(KNOWN_FEATURES.oldest),

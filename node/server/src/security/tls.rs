@@ -47,7 +47,6 @@ mod tests;
 pub(crate) use client_certificate::ClientCertificate;
 pub use dialling::ForeignNode;
 pub(crate) use issuer::Issuer;
-#[doc(hidden)]
 pub use own::node_tls;
 pub use own::{OwnTls, bundle_tls};
 pub use peer::PeerTls;

@@ -34,7 +34,6 @@ pub(super) struct Budget {
 impl Context<'_> {
     /// Charges nothing for loading a library that this thread has cached. It is only for a request
     /// that is not replicated, and that is repeated with a larger budget if it exceeds this one.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn with_free_cached_work(mut self) -> Self {

@@ -91,7 +91,6 @@ pub struct Outcome {
     /// Whether a script has emptied or exchanged databases, which no port can see in advance.
     pub has_script_flushed: bool,
     /// How it has ended the contents of keys, in order. It is empty on a read view.
-    #[doc(hidden)]
     pub endings: Vec<Ending>,
 }
 

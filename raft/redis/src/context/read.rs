@@ -36,7 +36,6 @@ pub struct ReadOutcome {
 impl<'a> Context<'a> {
     /// Runs the only command of this context, and returns `None` if it declines. After that or an
     /// error, the caller must remove what was appended to `output`.
-    #[doc(hidden)]
     pub fn read(
         &mut self,
         call: &ReadCall<'a>,

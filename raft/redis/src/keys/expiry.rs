@@ -10,7 +10,6 @@ use crate::{Class, Context, Deadline, Error, Reply, Result};
 
 /// How an argument or a reply states a deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum TimeForm {
     Seconds,
     Millis,

@@ -76,7 +76,6 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
 
 /// The row of `kelp.stage`, if these arguments are a step of RESTORE. Of all internal commands, a
 /// client may send only that (docs/adr/0102).
-#[doc(hidden)]
 pub fn restore_step(arguments: &[Bytes]) -> Option<&'static Command> {
     let command = Command::resolve_any(arguments).ok()?;
     let (wrapped, _) = command.wrapped(arguments)?;
@@ -84,7 +83,6 @@ pub fn restore_step(arguments: &[Bytes]) -> Option<&'static Command> {
 }
 
 /// The keys that the steps of a command change, each with its database. An invalid command has none.
-#[doc(hidden)]
 pub fn staged_targets(database: u8, arguments: &[Bytes]) -> Vec<(u8, &Bytes)> {
     let Ok(command) = Command::resolve(arguments) else {
         return Vec::new();
@@ -209,7 +207,6 @@ pub fn find_orphans(
 }
 
 /// The orphans among the first `count_max` prefixes of one user key, and whether it may have more.
-#[doc(hidden)]
 pub fn orphans_of(
     store: &dyn Store,
     database: u8,
@@ -223,7 +220,6 @@ pub fn orphans_of(
 }
 
 /// What one step of the leader's walk over the collections has found.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Findings {
     /// The prefixes for `kelp.reclaim`.
@@ -237,7 +233,6 @@ pub struct Findings {
 }
 
 /// Like [`find_orphans`], but it also finds the collections that need maintenance.
-#[doc(hidden)]
 pub fn inspect_collections(
     store: &dyn Store,
     from: Bytes,
@@ -248,7 +243,6 @@ pub fn inspect_collections(
 }
 
 /// Like [`inspect_collections`], and shows all prefixes of the step to `visit`.
-#[doc(hidden)]
 pub fn visit_collections(
     store: &dyn Store,
     from: Bytes,

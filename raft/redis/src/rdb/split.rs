@@ -14,11 +14,9 @@ const DECODED_BYTES_MAX: u64 = WORK_MAX / 2;
 const GROWTH_BYTES_MAX: usize = 64 << 20;
 
 /// The error for a payload with more data than DUMP can return.
-#[doc(hidden)]
 pub const PAYLOAD_TOO_LARGE: Error = Error::of("ERR the payload is too large after decompression");
 
 /// The decoded size of a valid payload that needs only one part. It reads no more than that.
-#[doc(hidden)]
 pub fn bytes_of_one_part(payload: &[u8]) -> Option<usize> {
     let (body, version) = unseal(payload)?;
     let (mut decoder, mut bytes) = (Decoder::new(body, PART_BYTES as u64), 0);
@@ -31,7 +29,6 @@ pub fn bytes_of_one_part(payload: &[u8]) -> Option<usize> {
 }
 
 /// Collects the elements of one collection, and cuts them into the parts that the steps of RESTORE take.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct PartCutter {
     elements: Vec<Element>,
@@ -89,7 +86,6 @@ impl PartCutter {
 /// empty. A payload that needs only one part has none.
 ///
 /// Each call reads the whole payload, so the first one finds any error.
-#[doc(hidden)]
 pub fn split_payload(payload: &[u8], done_count: usize) -> Result<Vec<Bytes>> {
     let (body, version) = unseal(payload).ok_or(BAD_SEAL)?;
     let mut decoder = Decoder::new(body, DECODED_BYTES_MAX);

@@ -143,7 +143,6 @@ fn setrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 /// Whether a command adds or subtracts.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sign {
     Plus,

@@ -34,7 +34,6 @@ pub struct AuditRecord {
 }
 
 impl AuditRecord {
-    #[doc(hidden)]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
@@ -98,7 +97,6 @@ impl AuditKind {
     const ALL: [Self; 2] = [Self::Administration, Self::Deletion];
 
     /// The key of the record that has `position` records of its kind before it.
-    #[doc(hidden)]
     pub fn key(self, position: u64) -> Bytes {
         let kind = match self {
             Self::Administration => AUDIT,
@@ -149,14 +147,12 @@ impl AuditKind {
 pub struct AuditCounts([u64; 2]);
 
 impl AuditCounts {
-    #[doc(hidden)]
     pub fn load(view: &ReadView) -> Result<Self, StateError> {
         let [first, second] = AuditKind::ALL.map(|kind| kind.count(view));
         Ok(Self([first?, second?]))
     }
 
     /// The number of the next record.
-    #[doc(hidden)]
     pub fn end(self) -> u64 {
         self.0[0].saturating_add(self.0[1])
     }
@@ -167,7 +163,6 @@ impl AuditCounts {
     }
 
     /// Counts a record, and returns its position among those of its kind.
-    #[doc(hidden)]
     pub fn add(&mut self, kind: AuditKind) -> u64 {
         let count = &mut self.0[kind as usize];
         std::mem::replace(count, count.saturating_add(1))

@@ -216,7 +216,6 @@ impl AccessTable {
     }
 
     /// Makes a checked change that is not only a record, and returns the rows to store.
-    #[doc(hidden)]
     pub fn change(&mut self, change: AccessChange, now: u64, features: u32) -> Vec<Row> {
         let mut rows = Vec::new();
         if features >= EXACT_FEATURES {

@@ -35,7 +35,6 @@ pub struct HashRange {
 
 impl AppliedEntry {
     /// The state right after the entry, once the batch is written.
-    #[doc(hidden)]
     pub fn view(&self, written: &Written) -> ReadView {
         view_after(self.operation_count, written)
     }

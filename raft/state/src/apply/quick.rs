@@ -19,7 +19,6 @@ const TRIALS_MAX: u64 = 8;
 impl EntryApplier {
     /// Whether the entry in `payload` can be applied on top of `state` from memory. A cached record
     /// may still be evicted in the microseconds until it is used.
-    #[doc(hidden)]
     pub fn is_quick(&self, payload: &Bytes, state: &StateView) -> bool {
         Entry::decode(payload).is_ok_and(|entry| {
             let state = (entry.command_count() <= LOOKUPS_MAX).then_some(state);

@@ -71,7 +71,6 @@ impl Replaced {
 
 impl StateCounts {
     /// Starts or stops noting replaced keys. Returns whether [`StateCounts::find_replaced`] has work.
-    #[doc(hidden)]
     pub fn follow_replaced(&self, is_leader: bool) -> bool {
         let replaced = &mut lock(&self.estimates).replaced;
         if !is_leader {
@@ -84,7 +83,6 @@ impl StateCounts {
 
     /// Checks the next replaced keys, which may read the disk. Returns prefixes for `kelp.reclaim`,
     /// and whether it has ended at a limit.
-    #[doc(hidden)]
     pub fn find_replaced(&self) -> Result<(Vec<Bytes>, bool), StateError> {
         if self.on_replaced(|own| !std::mem::replace(&mut own.has_stepped, true)) {
             // In a state without rows, this completes the filter.
@@ -121,7 +119,6 @@ impl StateCounts {
 
     /// A step of the leader's walk over all collections, which also renews the filter. `from` is
     /// empty at first.
-    #[doc(hidden)]
     pub fn walk_collections(&self, from: Bytes, count_max: usize) -> Result<Findings, StateError> {
         let view = self.view();
         let clock = view.clock()?.get();

@@ -29,7 +29,6 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    #[doc(hidden)]
     pub const fn malformed(what: &'static str) -> Self {
         Self::Malformed { what }
     }

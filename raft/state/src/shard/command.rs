@@ -66,7 +66,6 @@ impl ShardCommand {
 
 impl StateView {
     /// The rows of a shared table. It may read the disk.
-    #[doc(hidden)]
     pub fn shared_rows(&self, table: SharedTable) -> Result<Vec<Row>, StateError> {
         let span = table.span();
         let bounds = (Bound::Included(span.start), Bound::Excluded(span.end));
@@ -77,7 +76,6 @@ impl StateView {
     /// The next step of the cleanup. It may read the disk.
     ///
     /// Records sort before the rows of collections, so no record ever names deleted rows.
-    #[doc(hidden)]
     pub fn next_cleanup(&self) -> Result<Option<ShardCommand>, StateError> {
         let state = self.shard_state()?;
         let Some((served, from)) = state.and_then(|state| Some((state.served(), state.cleanup?)))

@@ -60,7 +60,6 @@ impl PublishCount {
 
 impl StateView {
     /// The count of this state, which is that of `shard`.
-    #[doc(hidden)]
     pub fn publish_count(&self, shard: GroupId) -> Result<PublishCount, StateError> {
         let base = self.meta(MetaKey::RevisionBase, |value| decode_revision_base(value))?;
         let record = self.meta(MetaKey::Published, |value| Ok(value.clone()))?;

@@ -207,13 +207,11 @@ pub(crate) fn members_of(record: &MembershipRecord) -> Result<Members, StateErro
 }
 
 impl StateView {
-    #[doc(hidden)]
     pub fn shard_state(&self) -> Result<Option<ShardState>, StateError> {
         self.meta(MetaKey::ShardState, |value| ShardState::decode(value))
     }
 
     /// The change that gives the map this group's members, unless the map has them.
-    #[doc(hidden)]
     pub fn unreported_members(&self) -> Result<Option<MapChange>, StateError> {
         let Some((state, record)) = self.shard_state()?.zip(self.membership()?) else {
             return Ok(None);

@@ -89,7 +89,6 @@ impl StateView {
 
     /// Like `execute_cached`, for one read that may append its reply to `output`. Without an outcome
     /// it appends nothing. `None` means that `execute_cached` must decide, as for an error reply.
-    #[doc(hidden)]
     pub fn read_cached(
         &self,
         (database, seed): (u8, u64),
@@ -125,7 +124,6 @@ impl StateView {
     }
 
     /// Prepares the lookups of the next commands; see [`kelp_redis::prefetch`].
-    #[doc(hidden)]
     pub fn prefetch<'a>(&self, targets: impl Iterator<Item = Target<'a>>) {
         if let Some(record) = prefetch(self.engine(), targets)
             && record.1.len() < LARGE_VALUE_BYTES

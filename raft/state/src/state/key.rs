@@ -86,7 +86,6 @@ impl MetaKey {
         [META, self as u8]
     }
 
-    #[doc(hidden)]
     pub fn to_bytes(self) -> Bytes {
         Bytes::copy_from_slice(&self.encode())
     }

@@ -94,7 +94,6 @@ impl<'a> RedisView<'a> {
     }
 
     /// Holds the calls of scripts to the slot rule.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_slot_guard(mut self, guard: &'a SlotGuard) -> Self {
         self.slot_guard = Some(guard);

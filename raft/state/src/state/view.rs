@@ -55,7 +55,6 @@ impl StateReader {
     }
 
     #[inline]
-    #[doc(hidden)]
     pub fn keyspace(&self) -> &Keyspace {
         &self.keyspace
     }
@@ -137,7 +136,6 @@ impl StateView {
     }
 
     /// The time of [the request](Self::asked_at), which a later view for it needs.
-    #[doc(hidden)]
     pub fn request_time(&self) -> StampMillis {
         self.asked_at
     }
@@ -417,7 +415,6 @@ impl StateView {
     }
 
     /// How far the sub-batches of `node` are executed; `None` before its first.
-    #[doc(hidden)]
     pub fn progress_of(&self, node: NodeId) -> Result<Option<NodeProgress>, StateError> {
         let key = StateKey::NodeProgress { node }.encode();
         self.read(&key, |value| NodeProgress::decode(value))
@@ -453,7 +450,6 @@ impl StateView {
     }
 
     #[inline]
-    #[doc(hidden)]
     pub fn engine(&self) -> &ReadView {
         &self.view
     }

@@ -20,7 +20,6 @@ use crate::peer::heartbeat::PeerLiveness;
 macro_rules! series {
     (|$now:ident, $between:ident| $($name:ident: $value:expr,)*) => {
         /// The names of all series. Format: docs/operations/http.md.
-        #[doc(hidden)]
         pub const SERIES: [&str; 37] = [$(stringify!($name)),*];
 
         fn row($now: &Reading, $between: &Interval<'_>) -> Row {

@@ -37,14 +37,10 @@ use crate::ports::services::shards;
 use crate::replica::shard::Shards;
 use rdb::RdbFile;
 
-#[doc(hidden)]
 pub use crate::ports::services::shards::ExpectedShard;
-#[doc(hidden)]
 pub use export::ExportRequest;
 pub(crate) use export::{check_step, withheld};
-#[doc(hidden)]
 pub use generation::{AddedGeneration, add_generation};
-#[doc(hidden)]
 pub use remote::{RemoteCopy, RemoteExport};
 pub use take::{TakeError, TakeOptions, Taken, take};
 
@@ -96,7 +92,6 @@ pub enum BackupStep {
 /// The step that begins a copy of what the node has applied, even without a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum StaleStep {
     BeginStale {
         /// The most time by which the copy may be behind the cluster; without it, any.
@@ -106,7 +101,6 @@ pub enum StaleStep {
 
 /// What a new copy is of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Wanted {
     /// Given if it may lack acknowledged writes.
     pub stale: Option<StaleStep>,
@@ -131,7 +125,6 @@ impl Wanted {
 /// refuse them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum CopyStep {
     /// The map, as JSON. The role `backup` cannot ask for it otherwise.
     Shards,

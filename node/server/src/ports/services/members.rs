@@ -37,7 +37,6 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// The outcome of a request, with a JSON object or an error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Answer {
     pub status: Status,
     pub text: String,
@@ -54,7 +53,6 @@ impl Answer {
 
 /// Serves membership changes and relays report requests.
 #[derive(Clone)]
-#[doc(hidden)]
 pub struct MemberService {
     raft: Raft,
     bus: Arc<dyn PeerBus>,

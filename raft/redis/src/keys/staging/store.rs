@@ -118,7 +118,6 @@ impl StagedStore<'_> {
 
 /// Whether a sample shows that a stored union, intersection or difference needs at most `work_max`.
 /// False for other commands, and after any error.
-#[doc(hidden)]
 pub fn is_short_store(store: &dyn Store, database: u8, arguments: &[Bytes], work_max: u64) -> bool {
     let Ok(Some(source @ (ResultSource::Sets(operation) | ResultSource::SortedSets(operation)))) =
         Command::resolve(arguments).map(|command| command.extras.staged_result)

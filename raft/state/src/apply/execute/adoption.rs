@@ -83,7 +83,6 @@ impl Execution<'_> {
 
 impl StateView {
     /// The rows by which a shard that drops all its sessions takes none of them again.
-    #[doc(hidden)]
     pub fn bounds_of_all_sessions(&self) -> Result<BTreeMap<Bytes, Bytes>, StateError> {
         let first = StateKey::Session {
             session: SessionId::new(0),

@@ -37,7 +37,6 @@ pub enum TakeError {
     #[error("the earlier backup is kept: {0}")]
     EarlierKept(String),
     /// The target of generations has failed.
-    #[doc(hidden)]
     #[error(transparent)]
     Repository(#[from] kelp_backup::RepositoryError),
 }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// The shard that a client wants to copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ExpectedShard {
     pub shard: u32,
     /// How many shards the client copies. After a further split, the new one would be missing.

@@ -38,7 +38,6 @@ pub(super) struct NodeSlots {
 
 /// The keys of one database.
 #[derive(Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct DatabaseSize {
     pub db: u8,
     pub keys: u64,
@@ -51,7 +50,6 @@ type Databases = (Vec<DatabaseSize>, bool);
 
 impl Services {
     /// The shards that have some of `slots`, with the figures of those.
-    #[doc(hidden)]
     pub fn measure_slots(&self, slots: Range<usize>) -> BoxFuture<'_, Vec<ShardSlots>> {
         Box::pin(async move {
             let state = self.members.shards.state();
@@ -73,7 +71,6 @@ impl Services {
     }
 
     /// The databases of all shards together, and whether all keys were counted.
-    #[doc(hidden)]
     pub fn measure_databases(&self) -> BoxFuture<'_, Databases> {
         Box::pin(async move {
             let mut asked = Vec::new();

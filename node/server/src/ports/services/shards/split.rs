@@ -101,20 +101,17 @@ pub(crate) async fn execute(
 
 impl PortContext {
     /// The shard of this node, if there are several or a split is pending.
-    #[doc(hidden)]
     pub fn own_shard(&self) -> Option<u32> {
         let raft = &self.replica.raft;
         raft.slot_guard().served().map(|_| raft.group().get())
     }
 
     /// The map as this node has it.
-    #[doc(hidden)]
     pub fn shard_map(&self) -> ShardsReport {
         map_of(&self.replica.shards)
     }
 
     /// Asks all shards for what `kelp shard list` shows.
-    #[doc(hidden)]
     pub fn list_shards(&self) -> BoxFuture<'_, ShardsReport> {
         let shards = &self.replica.shards;
         Box::pin(async move { with_loads(shards, &shards.state().map).await })

@@ -38,7 +38,6 @@ const TOTAL_TIME_MAX: Duration = Duration::from_millis(4_500);
 
 impl Services {
     /// The usage of all shards, as far as `rights` allow to see it.
-    #[doc(hidden)]
     pub fn measure_usage(&self, rights: &Rights, query: &UsageQuery) -> BoxFuture<'_, Usage> {
         let (selection, limit) = (Selection::of(rights, query), query.limit);
         Box::pin(async move {
@@ -52,7 +51,6 @@ impl Services {
     }
 
     /// The busiest keys of these slots that `rights` allow to see, recently or since the nodes started.
-    #[doc(hidden)]
     pub fn busiest_keys_of(
         &self,
         rights: &Rights,
