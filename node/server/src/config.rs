@@ -9,4 +9,4 @@
 pub mod memory;
 pub mod settings;
 
-pub use settings::{BackupSettings, NodeSettings, Problem, Problems, RedisSettings, StartSettings};
+pub use settings::{BackupSettings, NodeSettings, Problem, Problems, RedisSettings};

@@ -25,12 +25,11 @@ use tokio::runtime::Builder;
 use tokio::time::timeout;
 
 use crate::base::read_threads::ReadThreads;
-use crate::config::{NodeSettings, RedisSettings, StartSettings, memory};
-use crate::node::{Node, NodeLimits, NodeNetwork, NodeOptions, Refusal};
+use crate::config::{NodeSettings, memory};
+use crate::node::{Node, NodeNetwork, NodeOptions, Refusal};
 use crate::ports::http::OpenConsole;
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::replacement_text;
-use crate::security::tls::CertificateFiles;
 
 mod background;
 pub mod backups;
@@ -58,29 +57,28 @@ pub const IDENTITY_FILE: &str = crate::node::IDENTITY_FILE;
 /// host does not have, `Refused` for a data directory that is not this node's, in use or not writable,
 /// `Failed` for a node or a disk that failed and may work after a new start.
 pub fn run(
-    process: &StartSettings,
+    settings: &NodeSettings,
     parent: Option<u32>,
     console: OpenConsole,
 ) -> Result<Exit, Failure> {
-    let settings = &process.node;
     if let Some(parent) = parent {
         die_with(parent)?;
     }
     logs::init(settings.log_format, &settings.log)
         .map_err(|error| Failure::caused(Exit::Usage, &error))?;
-    if process.features != KNOWN_FEATURES {
+    if settings.features != KNOWN_FEATURES {
         tracing::warn!(
-            limit = process.features.newest,
+            limit = settings.features.newest,
             supported = KNOWN_FEATURES.newest,
             "feature_version_max is set: the node refuses a cluster above it, as an older program does"
         );
     }
-    for problem in &process.warnings {
+    for problem in &settings.warnings {
         tracing::warn!(problem, "an option may not do what is meant");
     }
     let switch = parent.and_then(Switch::of);
     loop {
-        if let Some(exit) = run_once(process, parent.is_some(), switch.as_ref(), console)? {
+        if let Some(exit) = run_once(settings, parent.is_some(), switch.as_ref(), console)? {
             return Ok(exit);
         }
     }
@@ -88,18 +86,18 @@ pub fn run(
 
 /// Returns `None` if the node has stopped in order to start again, in another shard.
 fn run_once(
-    process: &StartSettings,
+    settings: &NodeSettings,
     has_parent: bool,
     switch: Option<&Switch>,
     console: OpenConsole,
 ) -> Result<Option<Exit>, Failure> {
     let runtime = Builder::new_multi_thread()
-        .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
+        .worker_threads(settings.workers.unwrap_or(workers_per_node(1)))
         .thread_stack_size(THREAD_STACK_BYTES)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
-    let end = runtime.block_on(serve(process, has_parent, switch, console));
+    let end = runtime.block_on(serve(settings, has_parent, switch, console));
     if matches!(end, Ok(None)) {
         // The tasks that are left may hold ports.
         runtime.shutdown_timeout(CLOSE_TIME_MAX);
@@ -109,30 +107,6 @@ fn run_once(
     }
     progress::erase_shown();
     end
-}
-
-/// The settings of a process that has only the options of `node`.
-pub fn default_settings(node: &NodeSettings) -> StartSettings {
-    StartSettings {
-        node: node.clone(),
-        health: None,
-        resp_cluster: None,
-        features: KNOWN_FEATURES,
-        holds_upgrade: false,
-        resp_outage: crate::node::RespOutage::default(),
-        resp_order: crate::node::RespOrder::default(),
-        sync: SyncMode::Always,
-        workers: None,
-        certificates: CertificateFiles::new(&node.certs),
-        auth: false,
-        max_clients: NodeLimits::default().connection_count_max,
-        memory: None,
-        http_names: Vec::new(),
-        redis: RedisSettings::default(),
-        backups: None,
-        warnings: Vec::new(),
-        inherited: Vec::new(),
-    }
 }
 
 /// The worker threads for each of `node_count` nodes on this machine. One core per node is left to
@@ -158,12 +132,11 @@ fn die_with(parent: u32) -> Result<(), Failure> {
 }
 
 async fn serve(
-    process: &StartSettings,
+    settings: &NodeSettings,
     has_parent: bool,
     switch: Option<&Switch>,
     console: OpenConsole,
 ) -> Result<Option<Exit>, Failure> {
-    let settings = &process.node;
     let mut shutdown = Shutdown::new(has_parent, switch.cloned())
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     if let Some(failure) = removal::refuse(&settings.directory) {
@@ -171,20 +144,20 @@ async fn serve(
     }
     origin::refuse_copy(&settings.directory)?;
     let (clock, transport) = clock_and_transport(switch);
-    let options = node_options(process, Arc::clone(&clock))?;
+    let options = node_options(settings, Arc::clone(&clock))?;
     let (node, cluster) = (options.node, options.cluster);
-    let memory_bytes = memory_ceiling(process.memory)?;
+    let memory_bytes = memory_ceiling(settings.memory)?;
     let seams = seams_with(clock, ReadThreads::of_machine(core_count(), memory_bytes))?;
     let _hangups = hangup::reload_on_hangup(&options.material)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
-    let health = ports::open_health(process.health).await?;
+    let health = ports::open_health(settings.health).await?;
     let options = NodeOptions {
-        resp_cluster: ports::open_cluster_port(process, &options.material).await?,
-        resp_sentinel: ports::open_sentinel_port(process, &options.material).await?,
-        resp_socket: ports::open_socket(process, &options.material).await?,
+        resp_cluster: ports::open_cluster_port(settings, &options.material).await?,
+        resp_sentinel: ports::open_sentinel_port(settings, &options.material).await?,
+        resp_socket: ports::open_socket(settings, &options.material).await?,
         memory_bytes: Some(memory_bytes),
-        backups: backups::schedule(process.backups.as_ref(), &seams)?,
+        backups: backups::schedule(settings.backups.as_ref(), &seams)?,
         console: Some(console),
         ..options
     };
@@ -197,12 +170,12 @@ async fn serve(
     };
     let synced = tokio::select! {
         biased;
-        synced = running.raft().set_sync_mode(process.sync) => synced,
+        synced = running.raft().set_sync_mode(settings.sync) => synced,
         end = shutdown.next() => return Ok(Some(end.exit())),
     };
     if let Err(error) = synced {
         running.stop(settings.stop_grace).await;
-        return Err(sync_failure(process.sync, &error));
+        return Err(sync_failure(settings.sync, &error));
     }
     if let Some(health) = &health {
         health.set_source(running.readiness());

@@ -19,19 +19,6 @@ use super::layout::Layout;
 
 /// What to do with one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Start it if it is down.
-    Start,
-    /// Stop it gracefully; it stays down.
-    Stop,
-    /// Kill it, as `kill -9` would; it stays down unless the supervisor restarts killed nodes.
-    Kill,
-    /// Take over a node that was added, and start it.
-    Adopt,
-}
-
-/// An [`Action`], or one of the further ones. Programs may match that enum exhaustively.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
     Start,
     Stop,
@@ -90,17 +77,6 @@ impl Order {
     }
 }
 
-impl From<Action> for Order {
-    fn from(action: Action) -> Self {
-        match action {
-            Action::Start => Self::Start,
-            Action::Stop => Self::Stop,
-            Action::Kill => Self::Kill,
-            Action::Adopt => Self::Adopt,
-        }
-    }
-}
-
 /// Requests and replies are a few words.
 const MESSAGE_BYTES_MAX: u64 = 4 << 10;
 /// Longer than a graceful stop may take.
@@ -111,15 +87,10 @@ const REQUEST: &str = ".request";
 /// The suffix of reply files.
 const REPLY: &str = ".reply";
 
-/// Asks the supervisor in `directory` to apply `action` to a node, and waits for the result.
+/// Asks the supervisor in `directory` to apply `order` to a node, and waits for the result.
 ///
 /// # Errors
 /// `Unavailable` when no supervisor runs there, `Usage` when the cluster has no such node.
-pub async fn request(directory: &Path, action: Action, node: u16) -> Result<(), Failure> {
-    send(directory, action.into(), node).await
-}
-
-/// Like [`request`], for any order.
 pub(crate) async fn send(directory: &Path, order: Order, node: u16) -> Result<(), Failure> {
     let cluster = described_cluster(directory)?;
     if !cluster.nodes.iter().any(|member| member.id == node) {

@@ -24,7 +24,7 @@ Examples:
 
 pub(crate) fn run(args: &HealthArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
-    let health = block_on(probe::query(&settings.node))?;
+    let health = block_on(probe::query(&settings))?;
     terminal::data(health.text.as_bytes())?;
     Ok(if health.is_ready {
         Exit::Done

@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use kelp_admin::config::members::MemberSettings;
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
-use kelp_server::config::StartSettings;
+use kelp_server::config::NodeSettings;
 use kelp_server::ports::services::members::RequestedChange;
 use tokio::time::sleep;
 
@@ -62,7 +62,7 @@ struct NodeArgs {
 /// The options of a node, and a connection to its shard.
 #[derive(Clone)]
 struct Pod {
-    settings: StartSettings,
+    settings: NodeSettings,
     target: Target,
     shard: u32,
 }
@@ -110,8 +110,8 @@ impl Pod {
 
 /// The list of another shard than 0 begins with node 1. So its nodes find shard 0, and none of
 /// them has the lowest id, with which it would found a cluster.
-fn own_members(settings: &StartSettings) -> &[MemberSettings] {
-    let members = &settings.node.members;
+fn own_members(settings: &NodeSettings) -> &[MemberSettings] {
+    let members = &settings.members;
     let mut shards =
         members.chunk_by(|one, other| one.id / IDS_PER_SHARD == other.id / IDS_PER_SHARD);
     shards.next_back().unwrap_or_default()

@@ -9,7 +9,7 @@ use kelp_admin::config::layers::{Layers, Merged};
 use kelp_admin::config::options::{OPTIONS, Shape};
 use kelp_admin::config::variables;
 use kelp_command::{Environment, Exit, Failure};
-use kelp_server::config::{NodeSettings, StartSettings};
+use kelp_server::config::NodeSettings;
 use kelp_server::process;
 use kelp_transfer::text;
 
@@ -147,9 +147,9 @@ impl FromArgMatches for OptionArgs {
 pub(crate) fn settings(
     options: &OptionArgs,
     environment: Environment<'_>,
-) -> Result<StartSettings, Failure> {
+) -> Result<NodeSettings, Failure> {
     let merged = options.merge(environment)?;
-    let (checked, misspelt) = (StartSettings::check(&merged), variables::misspelt());
+    let (checked, misspelt) = (NodeSettings::check(&merged), variables::misspelt());
     match checked {
         Ok(settings) if misspelt.is_empty() => Ok(settings),
         Ok(_) => Err(Failure::usage(misspelt.join("; "))),
@@ -163,15 +163,4 @@ pub(crate) fn settings(
 pub(crate) fn run(args: &StartArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
     process::run(&settings, args.parent, kelp_console::open)
-}
-
-/// Runs one node until it is signalled, its parent exits, or it fails.
-///
-/// # Errors
-/// `Usage` for unusable certificates or members, `Unavailable` for a taken port or an address that this
-/// host does not have, `Refused` for a data directory that is not this node's, in use or not writable,
-/// `Failed` for a node or a disk that failed and may work after a new start.
-pub fn run_node(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure> {
-    let settings = process::default_settings(settings);
-    process::run(&settings, parent, kelp_console::open)
 }

@@ -1,4 +1,4 @@
-//! Typed, checked options of a node. [`StartSettings::check`] lists every problem, not only the
+//! Typed, checked options of a node. [`NodeSettings::check`] lists every problem, not only the
 //! first.
 
 use std::fmt;
@@ -93,14 +93,6 @@ pub struct NodeSettings {
     pub log: String,
     /// The log format.
     pub log_format: LogFormat,
-}
-
-/// The checked options of a process that runs a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct StartSettings {
-    /// The node's settings.
-    pub node: NodeSettings,
     /// The listener that answers `/livez` and `/readyz` without a certificate, if one is asked for.
     pub health: Option<SocketAddr>,
     /// The listener for clients of Redis Cluster.
@@ -158,7 +150,7 @@ const TELEMETRY_MODES: [(&str, TelemetryMode); 3] = [
 ];
 const LOG_FORMATS: [(&str, LogFormat); 2] = [("text", LogFormat::Human), ("json", LogFormat::Json)];
 
-impl StartSettings {
+impl NodeSettings {
     /// Turns merged text into settings.
     ///
     /// # Errors
@@ -168,7 +160,7 @@ impl StartSettings {
         let settings = Self::read(&mut values);
         if let Some(settings) = &settings {
             relations::check_addresses(&mut values, settings);
-            relations::check_timing(&mut values, &settings.node);
+            relations::check_timing(&mut values, settings);
         }
         let problems = values.into_problems();
         match settings {
@@ -218,7 +210,7 @@ impl StartSettings {
         let http_names = http_names::read(values);
         let (redis, backups) = (redis_ports::read(values), backups::read(values));
         let memory = values.parse("memory", memory::parse).flatten();
-        let node = NodeSettings {
+        Some(Self {
             directory: directory?.into(),
             certs: certificates.as_ref()?.certs.clone(),
             name,
@@ -243,9 +235,6 @@ impl StartSettings {
             snapshot_rate: snapshot_rate?,
             log: log?,
             log_format: log_format?,
-        };
-        Some(Self {
-            node,
             resp_cluster,
             features: features?,
             holds_upgrade: holds_upgrade?,
@@ -267,16 +256,6 @@ impl StartSettings {
                 None => None,
             },
         })
-    }
-}
-
-impl NodeSettings {
-    /// Turns merged text into the settings of a node; those of its process are checked as well.
-    ///
-    /// # Errors
-    /// Every problem found, each naming its option.
-    pub fn check(merged: &Merged) -> Result<Self, Problems> {
-        StartSettings::check(merged).map(|settings| settings.node)
     }
 
     /// Whether a listener allows plaintext: on loopback, or with `--insecure`.

@@ -15,7 +15,7 @@ use kelp_storage::DatabaseOptions;
 use super::IDENTITY_FILE;
 use super::ports::port_tls;
 use crate::base::descriptors;
-use crate::config::{NodeSettings, StartSettings};
+use crate::config::NodeSettings;
 use crate::node::{NodeAddresses, NodeLimits, NodeOptions, database_options, resident_memory};
 use crate::security::tls::{CertificateFiles, TlsMaterial};
 
@@ -52,11 +52,10 @@ fn open_certificates(
 
 /// Builds the node's options from the settings and the identity in its certificate.
 pub(super) fn node_options(
-    process: &StartSettings,
+    settings: &NodeSettings,
     clock: Arc<dyn Clock>,
 ) -> Result<NodeOptions, Failure> {
-    let settings = &process.node;
-    let (material, node, cluster) = open_certificates(&process.certificates, clock)?;
+    let (material, node, cluster) = open_certificates(&settings.certificates, clock)?;
     let initial_peers = initial_peers(settings, node, cluster)?;
     let port = |listener, alpn| port_tls(settings, &material, listener, alpn);
     let addresses = NodeAddresses {
@@ -81,7 +80,7 @@ pub(super) fn node_options(
         // Redis clients do not use ALPN. Without a Redis listener this value is unused.
         resp_tls: port(settings.resp.unwrap_or(settings.client), &[])?.with_tls12(),
         limits: NodeLimits {
-            connection_count_max: descriptors::prepare(process.max_clients),
+            connection_count_max: descriptors::prepare(settings.max_clients),
             ..NodeLimits::default()
         },
         database: DatabaseOptions {
@@ -91,16 +90,16 @@ pub(super) fn node_options(
         },
         disk_free_min: settings.disk_free,
         snapshot_bytes_per_second: settings.snapshot_rate,
-        features: process.features,
+        features: settings.features,
         memory: resident_memory,
-        resp_announce: process.redis.announce.clone(),
-        sentinel_names: process.redis.sentinel_names.clone(),
-        resp_outage: process.resp_outage,
-        resp_order: process.resp_order,
-        is_auth_required: process.auth,
-        holds_upgrade: process.holds_upgrade,
-        http_names: process.http_names.clone(),
-        inherited: process.inherited.clone(),
+        resp_announce: settings.redis.announce.clone(),
+        sentinel_names: settings.redis.sentinel_names.clone(),
+        resp_outage: settings.resp_outage,
+        resp_order: settings.resp_order,
+        is_auth_required: settings.auth,
+        holds_upgrade: settings.holds_upgrade,
+        http_names: settings.http_names.clone(),
+        inherited: settings.inherited.clone(),
         ..NodeOptions::new(node, cluster, directory, addresses, material)
     })
 }

@@ -7,7 +7,7 @@ use kelp_client::{Listener, TokioTransport, Transport};
 use kelp_command::{Exit, Failure};
 
 use super::failure::listen_failure;
-use crate::config::{NodeSettings, StartSettings};
+use crate::config::NodeSettings;
 use crate::node::RedisListener;
 use crate::ports::http::HealthPort;
 use crate::security::tls::{PortTls, TlsMaterial};
@@ -27,7 +27,7 @@ pub(super) async fn open_health(
 
 /// Opens the port for clients of Redis Cluster, if one is configured.
 pub(super) async fn open_cluster_port(
-    settings: &StartSettings,
+    settings: &NodeSettings,
     material: &TlsMaterial,
 ) -> Result<Option<RedisListener>, Failure> {
     let (address, open) = (settings.resp_cluster, RedisListener::cluster_mode);
@@ -37,7 +37,7 @@ pub(super) async fn open_cluster_port(
 
 /// Opens the port for clients of Redis Sentinel, if one is configured.
 pub(super) async fn open_sentinel_port(
-    settings: &StartSettings,
+    settings: &NodeSettings,
     material: &TlsMaterial,
 ) -> Result<Option<RedisListener>, Failure> {
     let (address, open) = (settings.redis.sentinel, RedisListener::sentinel_mode);
@@ -46,7 +46,7 @@ pub(super) async fn open_sentinel_port(
 }
 
 async fn open_redis_port(
-    settings: &StartSettings,
+    settings: &NodeSettings,
     material: &TlsMaterial,
     option: &'static str,
     address: Option<SocketAddr>,
@@ -55,7 +55,7 @@ async fn open_redis_port(
     let Some(address) = address else {
         return Ok(None);
     };
-    let tls = port_tls(&settings.node, material, address, &[])?.with_tls12();
+    let tls = port_tls(settings, material, address, &[])?.with_tls12();
     let listener = TokioTransport.listen(address).await;
     let port = listener.and_then(|listener| open(listener, tls));
     port.map(Some).map_err(|error| {
@@ -66,14 +66,14 @@ async fn open_redis_port(
 
 /// Opens the Unix socket for Redis clients, if one is configured. It has the rules of loopback.
 pub(super) async fn open_socket(
-    settings: &StartSettings,
+    settings: &NodeSettings,
     material: &TlsMaterial,
 ) -> Result<Option<RedisListener>, Failure> {
     let Some(path) = &settings.redis.socket else {
         return Ok(None);
     };
     let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let tls = port_tls(&settings.node, material, loopback, &[])?.with_tls12();
+    let tls = port_tls(settings, material, loopback, &[])?.with_tls12();
     let opened = RedisListener::unix(path, tls).await;
     opened.map(Some).map_err(|error| {
         let exit = match error.kind() {

@@ -56,7 +56,7 @@ fn the_announcement_names_this_process_until_it_is_closed() {
 #[tokio::test]
 async fn without_a_supervisor_the_command_says_how_to_start_one() {
     let directory = tempfile::tempdir().unwrap();
-    let stop = async |node| request(directory.path(), Action::Stop, node).await;
+    let stop = async |node| send(directory.path(), Order::Stop, node).await;
     assert_eq!(stop(1).await.unwrap_err().exit, Exit::Usage);
     cluster_in(directory.path());
     let failure = stop(1).await.unwrap_err();

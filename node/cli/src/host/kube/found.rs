@@ -19,7 +19,7 @@ enum Seen {
 }
 
 pub(super) async fn run(pod: &Pod) -> Result<Exit, Failure> {
-    let signal = FoundingSignal::new(&pod.settings.node.certs)?;
+    let signal = FoundingSignal::new(&pod.settings.certs)?;
     let mut waiting = Waiting::default();
     loop {
         let members = pod.members().iter();

@@ -49,7 +49,7 @@ pub(super) struct PrepareArgs {
 
 pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let pod = Pod::new(&args.node, environment)?;
-    let (directory, certs) = (&pod.settings.node.directory, &pod.settings.node.certs);
+    let (directory, certs) = (&pod.settings.directory, &pod.settings.certs);
     let signal = FoundingSignal::new(certs)?;
     let node = signal.node();
     if removal::is_removed(directory) || is_removed(&pod, node) {
@@ -81,7 +81,7 @@ pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Ex
     }
     // The others join a restored node, which is the only member.
     let awaits_signal = restore.is_none() || pod.members().first() == Some(own);
-    let peer = pod.settings.node.peer;
+    let peer = pod.settings.peer;
     let address = SocketAddr::new(peer.ip(), peer.port().saturating_add(PORT_DISTANCE));
     let signalled = async {
         loop {
@@ -138,7 +138,7 @@ async fn enter_shard(
 /// have gone before its node learned of that. The answer is not waited for long, because the cluster
 /// may need this node to give one.
 fn is_removed(pod: &Pod, node: NodeId) -> bool {
-    let directory = &pod.settings.node.directory;
+    let directory = &pod.settings.directory;
     // The node reports an identity that cannot be read.
     let Ok(own) = volume::id(directory) else {
         return false;
@@ -149,7 +149,7 @@ fn is_removed(pod: &Pod, node: NodeId) -> bool {
 
 /// Lets the data from before the removal be deleted only if it is the past of the shard at `node`.
 fn check_set_aside(pod: &Pod, node: &Target, standing: &NodeStanding) -> Result<(), Failure> {
-    let directory = &pod.settings.node.directory;
+    let directory = &pod.settings.directory;
     let Some(aside) = standing
         .directory
         .and_then(|id| volume::kept(directory, id))
@@ -221,8 +221,8 @@ async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Ex
         match pool.run(move || admit(&tried, &member)).await? {
             Ok(None) => return Ok(Exit::Done),
             Ok(Some(identity)) => {
-                volume::make_space(&pod.settings.node.directory, identity)?;
-                volume::recreate(&pod.settings.node.directory, identity)?;
+                volume::make_space(&pod.settings.directory, identity)?;
+                volume::recreate(&pod.settings.directory, identity)?;
                 terminal::message("this node replaces its lost data from the others");
                 return Ok(Exit::Done);
             }

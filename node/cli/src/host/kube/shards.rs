@@ -90,7 +90,7 @@ impl Stage {
     /// Asks all nodes that the pod knows.
     pub(super) async fn find(pod: &Pod) -> Result<Self, Failure> {
         let mut all = pod.target.clone();
-        let members = pod.settings.node.members.iter();
+        let members = pod.settings.members.iter();
         all.endpoints = members.map(|member| member.client.clone()).collect();
         Ok(Self::of(Routing::find(&all).await?.shards(), pod.shard))
     }

@@ -3,21 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{NodeSettings, StartSettings, ValueReader};
+use super::{NodeSettings, ValueReader};
 
 /// The shortest heartbeat: below it, the timers of a busy machine alone start elections.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
 /// The longest election timeout: above it, an operator would take the cluster for dead.
 const ELECTION_MAX: Duration = Duration::from_mins(1);
 
-pub(super) fn check_addresses(values: &mut ValueReader<'_>, settings: &StartSettings) {
-    let StartSettings { node, health, .. } = settings;
+pub(super) fn check_addresses(values: &mut ValueReader<'_>, settings: &NodeSettings) {
     let mut listeners = vec![
-        ("client", node.client),
-        ("peer", node.peer),
-        ("http", node.http),
+        ("client", settings.client),
+        ("peer", settings.peer),
+        ("http", settings.http),
     ];
-    listeners.extend(node.resp.map(|address| ("resp", address)));
+    listeners.extend(settings.resp.map(|address| ("resp", address)));
     listeners.extend(
         settings
             .resp_cluster
@@ -25,7 +24,7 @@ pub(super) fn check_addresses(values: &mut ValueReader<'_>, settings: &StartSett
     );
     let sentinel = settings.redis.sentinel;
     listeners.extend(sentinel.map(|address| ("resp-sentinel", address)));
-    listeners.extend(health.map(|address| ("health", address)));
+    listeners.extend(settings.health.map(|address| ("health", address)));
     for (index, (option, address)) in listeners.iter().enumerate() {
         let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
         if let Some((other, _)) = listeners.iter().take(index).find(same) {

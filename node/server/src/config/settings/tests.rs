@@ -6,18 +6,14 @@ use super::*;
 
 const BASE: [(&str, &str); 2] = [("dir", "/data"), ("certs", "/certs")];
 
-fn check(given: &[(&'static str, &str)]) -> Result<StartSettings, Problems> {
+fn check(given: &[(&'static str, &str)]) -> Result<NodeSettings, Problems> {
     let flags = given.iter().map(|(name, text)| (*name, (*text).to_owned()));
-    StartSettings::check(&Layers::with_flags(flags.collect()).merge())
+    NodeSettings::check(&Layers::with_flags(flags.collect()).merge())
 }
 
 /// The settings with these options and the required ones.
-fn process(given: &[(&'static str, &str)]) -> Result<StartSettings, Problems> {
-    check(&[&BASE[..], given].concat())
-}
-
 fn with_base(given: &[(&'static str, &str)]) -> Result<NodeSettings, Problems> {
-    process(given).map(|settings| settings.node)
+    check(&[&BASE[..], given].concat())
 }
 
 #[track_caller]
@@ -37,7 +33,7 @@ fn defaults_are_loopback_and_the_documented_ports() {
 
 #[test]
 fn the_feature_version_can_be_limited_to_one_that_was_released() {
-    let newest = |given: &[_]| process(given).unwrap().features.newest;
+    let newest = |given: &[_]| with_base(given).unwrap().features.newest;
     let known = crate::replica::features::KNOWN_FEATURES.newest;
     assert_eq!(newest(&[]), known);
     assert_eq!(newest(&[("feature-version-max", "3")]), 3);
@@ -53,13 +49,13 @@ fn the_feature_version_can_be_limited_to_one_that_was_released() {
 
 #[test]
 fn the_outage_mode_is_reconnect_unless_it_is_set() {
-    let mode = |given: &[_]| process(given).unwrap().resp_outage;
+    let mode = |given: &[_]| with_base(given).unwrap().resp_outage;
     assert_eq!(mode(&[]), RespOutage::Reconnect);
     assert_eq!(mode(&[]), RespOutage::default());
     assert_eq!(mode(&[("resp-outage", "errors")]), RespOutage::Errors);
     let problem = "resp-outage: 'wait' is neither errors nor reconnect";
     check_problem(&[("resp-outage", "wait")], problem);
-    let order = |given: &[_]| process(given).unwrap().resp_order;
+    let order = |given: &[_]| with_base(given).unwrap().resp_order;
     assert_eq!(order(&[]), RespOrder::Connection);
     assert_eq!(order(&[("resp-order", "slot")]), RespOrder::Slot);
     check_problem(
@@ -70,7 +66,7 @@ fn the_outage_mode_is_reconnect_unless_it_is_set() {
 
 #[test]
 fn auth_and_the_client_limit_are_read_and_checked() {
-    let read = |given: &[_]| process(given).map(|settings| (settings.auth, settings.max_clients));
+    let read = |given: &[_]| with_base(given).map(|settings| (settings.auth, settings.max_clients));
     let usual = crate::node::NodeLimits::default().connection_count_max;
     assert_eq!(read(&[]), Ok((false, usual)));
     let given = [("auth", "true"), ("max-clients", "7")];
@@ -82,7 +78,7 @@ fn auth_and_the_client_limit_are_read_and_checked() {
 
 #[test]
 fn the_names_of_the_http_port_are_hosts() {
-    let settings = process(&[("http-name", "kelp.example, [fd00::5]:80")]).unwrap();
+    let settings = with_base(&[("http-name", "kelp.example, [fd00::5]:80")]).unwrap();
     assert_eq!(settings.http_names, ["kelp.example", "[fd00::5]:80"]);
     for name in ["*", "https://kelp.example"] {
         let problem =
@@ -200,10 +196,10 @@ fn a_redis_address_is_checked_although_nobody_listens_there() {
 
 #[test]
 fn a_health_address_is_one_of_its_own() {
-    let health = |address| process(&[("health", address)]);
+    let health = |address| with_base(&[("health", address)]);
     let settings = health("0.0.0.0:4799").unwrap();
     assert_eq!(settings.health, Some("0.0.0.0:4799".parse().unwrap()));
-    assert_eq!(with_base(&[]), Ok(settings.node));
+    assert_eq!(with_base(&[]).unwrap().health, None);
     check_problem(
         &[("health", "127.0.0.1:4802")],
         "health: 127.0.0.1:4802 is also the http address",
@@ -213,7 +209,9 @@ fn a_health_address_is_one_of_its_own() {
 
 #[test]
 fn a_schedule_of_backups_needs_a_usable_target() {
-    let backups = process(&[("backup-to", "s3://bucket/a")]).unwrap().backups;
+    let backups = with_base(&[("backup-to", "s3://bucket/a")])
+        .unwrap()
+        .backups;
     let backups = backups.unwrap();
     assert_eq!((backups.every.as_secs(), backups.keep.get()), (21_600, 28));
     for (given, cause) in [
@@ -223,7 +221,7 @@ fn a_schedule_of_backups_needs_a_usable_target() {
         (&[("backup-to", "b"), ("backup-every", "5ms")], "less than"),
         (&[("dir", "d"), ("backup-to", "d/b")], "inside the data"),
     ] {
-        let problems = process(given).unwrap_err().to_string();
+        let problems = with_base(given).unwrap_err().to_string();
         assert!(problems.contains(cause), "{problems}");
     }
 }
