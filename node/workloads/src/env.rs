@@ -1,7 +1,7 @@
 //! The environment of workload clients: network, nodes, randomness, time and history.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -70,7 +70,6 @@ struct Shared {
     down: Mutex<BTreeMap<NodeId, BTreeSet<u64>>>,
     processes: AtomicU32,
     deltas: AtomicI64,
-    may_lose_watches: AtomicBool,
     watch_losses: OnceLock<WatchLosses>,
     reached_nodes: OnceLock<ReachedNodes>,
     splits: Mutex<Option<Splits>>,
@@ -99,7 +98,6 @@ impl Env {
             down: Mutex::default(),
             processes: AtomicU32::new(0),
             deltas: AtomicI64::new(0),
-            may_lose_watches: AtomicBool::new(false),
             watch_losses: OnceLock::new(),
             reached_nodes: OnceLock::new(),
             splits: Mutex::default(),
@@ -178,17 +176,6 @@ impl Env {
 
     pub(crate) fn watch_loss(&self, host: ClientHost, watched: Monotonic) -> Option<WatchLoss> {
         self.shared.watch_losses.get()?(host, watched)
-    }
-
-    /// Accepts the loss of any WATCH while it is set. [`Self::explain_lost_watches`] is stricter.
-    pub fn set_may_lose_watches(&self, may_lose_watches: bool) {
-        self.shared
-            .may_lose_watches
-            .store(may_lose_watches, Ordering::Relaxed);
-    }
-
-    pub(crate) fn may_lose_watches(&self) -> bool {
-        self.shared.may_lose_watches.load(Ordering::Relaxed)
     }
 
     /// For transports that redirect connections. Only the first call counts.

@@ -128,7 +128,7 @@ impl Traffic for Watches {
 
 async fn transact(session: &mut Session, id: Id) -> Option<()> {
     let (env, host, started) = (session.env.clone(), session.host, session.env.now());
-    let (mut watch, began_in_fault) = (None, env.may_lose_watches());
+    let mut watch = None;
     if session.rng().chance(500) {
         let (key, began) = (session.rng().index(KEYS), session.now_millis());
         let commands = [&format!("WATCH @watch/{key}"), "LLEN @watch/journal"].map(command);
@@ -149,8 +149,6 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
     let commands = multi([change, command(&format!("RPUSH @watch/journal {id}"))]);
     let parse = |reply: &Reply| match reply {
         Reply::Null if watch.is_none() => None,
-        // A fault can begin while EXEC is in flight.
-        Reply::Null if began_in_fault || env.may_lose_watches() => Some(ExecReply::NullInFault),
         Reply::Null => Some(match env.watch_loss(host, started) {
             Some(cause) => ExecReply::NullAfter {
                 cause,
