@@ -21,10 +21,10 @@ use crate::sim::alerts::Sampled;
 use crate::system;
 
 /// Injects the fault and returns the sampled metrics.
-pub type RealCause = fn(&Path) -> Result<Sampled>;
+pub(crate) type RealCause = fn(&Path) -> Result<Sampled>;
 
 /// The faults that need real nodes, by alert name.
-pub const CAUSES: &[(&str, RealCause)] = &[
+pub(crate) const CAUSES: &[(&str, RealCause)] = &[
     ("KelpNodeRestarts", restarts),
     ("KelpShardDown", lost_shard),
     ("KelpSlowSync", slow_syncs),

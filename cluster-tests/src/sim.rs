@@ -15,46 +15,44 @@ pub mod alerts;
 mod backups;
 pub mod certificates;
 pub mod clock;
-pub mod cluster;
-pub mod disk;
+pub(crate) mod cluster;
+pub(crate) mod disk;
 mod executor;
-pub mod facts;
+pub(crate) mod facts;
 mod failure;
 mod host;
-pub mod invariants;
+pub(crate) mod invariants;
 mod logs;
 mod lying_peer;
 mod machine;
-pub mod mutants;
-pub mod nemesis;
-pub mod net;
+pub(crate) mod mutants;
+pub(crate) mod nemesis;
+pub(crate) mod net;
 pub mod node;
 mod panics;
-pub mod plan;
+pub(crate) mod plan;
 pub mod program;
 mod report;
-pub mod scenario;
-pub mod setup;
-pub mod shards;
+pub(crate) mod scenario;
+pub(crate) mod setup;
+pub(crate) mod shards;
 mod states;
 mod trace;
-pub mod workload;
-pub mod world;
+pub(crate) mod workload;
+pub(crate) mod world;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use disk::{
-    Damage, DamageBudget, DamageDone, DamageMode, DamageTarget, DiskCounters, DiskFault,
-    DiskFaultKind, DiskSpeed, FileClass, IoBatch, IoTime, Lasts, SimDisk,
-};
-pub use executor::SimExecutor;
-pub use facts::{Fact, Facts};
+pub use disk::{Damage, DamageMode, DiskSpeed};
+pub(crate) use disk::{DamageTarget, DiskFault, DiskFaultKind, FileClass, SimDisk};
+pub(crate) use executor::SimExecutor;
+pub use facts::Fact;
 pub use failure::Failure;
-pub use host::Host;
-pub use invariants::{CommittedLog, InvariantViolation, Invariants};
+pub(crate) use host::Host;
+pub use invariants::{CommittedLog, InvariantViolation};
 pub use kelp_workloads::Random as SimRng;
-pub use machine::Machine;
-pub use net::{Cut, Death, NetCounters, NetProfile, Network};
+pub use net::NetProfile;
+pub(crate) use net::{Cut, Death};
 pub use report::{Outcome, Report};
 pub use trace::Trace;
 

@@ -78,8 +78,6 @@ pub use replica::{
     Until, committed_position, owner_of,
 };
 pub use rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
-pub use rpc::message::{
-    EnvelopeError, NODE_KIND_FIRST, PEER_MESSAGE_VERSION, PeerReply, PeerRequest, ReadPoint,
-};
+pub use rpc::message::{EnvelopeError, NODE_KIND_FIRST, PeerReply, PeerRequest, ReadPoint};
 pub use snapshot::retention::LogRetention;
 pub use snapshot::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};

@@ -15,18 +15,18 @@ use super::plan::{Phases, Plan};
 use super::world::World;
 use super::{Failure, NetProfile, Trace};
 
-pub use scrape::Sampled;
+pub(crate) use scrape::Sampled;
 use scrape::Scraper;
 
 /// The seed of every simulated fault.
-pub const SEED: u64 = 1;
+pub(crate) const SEED: u64 = 1;
 
 /// An alert and its fault.
-pub struct Cause {
+pub(crate) struct Cause {
     /// The alert.
-    pub alert: &'static str,
+    pub(crate) alert: &'static str,
     /// A threshold in the alert expression, and the smaller value that replaces it in the test.
-    pub shrunk: Option<(&'static str, &'static str)>,
+    pub(crate) shrunk: Option<(&'static str, &'static str)>,
     /// Adapts the default plan to the fault.
     prepare: fn(&mut Plan),
     /// Injects the fault and runs for as long as the alert needs.
@@ -58,7 +58,7 @@ impl Cause {
     ///
     /// # Errors
     /// The failure of the run.
-    pub fn inject_fault(&self) -> Result<Sampled, Failure> {
+    pub(crate) fn inject_fault(&self) -> Result<Sampled, Failure> {
         let mut plan = Plan::of(SEED);
         plan.faults.clear();
         plan.profile = NetProfile::CALM;
@@ -96,7 +96,7 @@ const HEALTHY_PERIOD: Duration = Duration::from_mins(1);
 const LONG: Duration = Duration::from_mins(12);
 
 /// All alerts that the faults of simulated clusters cause.
-pub fn causes() -> impl Iterator<Item = &'static Cause> {
+pub(crate) fn causes() -> impl Iterator<Item = &'static Cause> {
     [nodes::CAUSES, requests::CAUSES, disks::CAUSES]
         .into_iter()
         .flatten()

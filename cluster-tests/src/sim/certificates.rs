@@ -80,7 +80,7 @@ const CLIENT_PARTS: [&str; 3] = bundle!("client", "client");
     deprecated,
     reason = "a seed decides the randomness of ring, and not that of aws-lc"
 )]
-pub fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
@@ -88,7 +88,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 ///
 /// # Panics
 /// For ids that no simulated node has.
-pub fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
+pub(crate) fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
     let index = usize::from(node.get()).checked_sub(1);
     let parts = index.and_then(|index| NODES.get(index));
     let parts = parts.expect("simulated nodes have small ids");
@@ -106,7 +106,7 @@ pub fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
 ///
 /// # Panics
 /// For material that is not of the fixtures.
-pub fn port(material: &TlsMaterial) -> PortTls {
+pub(crate) fn port(material: &TlsMaterial) -> PortTls {
     PortTls::new(material, ClientAuth::Required, &[], false).expect("the fixtures are whole")
 }
 
@@ -114,7 +114,7 @@ pub fn port(material: &TlsMaterial) -> PortTls {
 ///
 /// # Panics
 /// Only if the fixtures are invalid.
-pub fn client_tls(clock: Arc<dyn Clock>) -> Tls {
+pub(crate) fn client_tls(clock: Arc<dyn Clock>) -> Tls {
     let [authority, certificate, key] = CLIENT_PARTS.map(str::as_bytes);
     let mut roots = RootCertStore::empty();
     let read = |pem| CertificateDer::from_pem_slice(pem).expect("the fixtures are whole");

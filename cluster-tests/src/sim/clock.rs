@@ -13,18 +13,18 @@ const WALL_START_MILLIS: u64 = 1_800_000_000_000;
 
 /// The true time, which only the driver advances. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct WorldClock {
+pub(crate) struct WorldClock {
     nanos: Arc<AtomicU64>,
 }
 
 impl WorldClock {
     /// A clock that stands at the start of the world.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// Advances the clock by `distance`.
-    pub fn advance(&self, distance: Duration) {
+    pub(crate) fn advance(&self, distance: Duration) {
         let nanos = u64::try_from(distance.as_nanos()).unwrap_or(u64::MAX);
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
     }
@@ -48,7 +48,7 @@ impl Clock for WorldClock {
 /// The clock of one node process. It follows the paused clock of the machine's runtime, including
 /// its drift. The wall clock can also be skewed.
 #[derive(Debug)]
-pub struct NodeClock {
+pub(crate) struct NodeClock {
     runtime: Handle,
     start: Instant,
     /// Wall time at `start`.
@@ -83,7 +83,7 @@ impl NodeClock {
     }
 
     /// Sets the offset of the wall clock, which may be negative.
-    pub fn skew(&self, millis: i64) {
+    pub(crate) fn skew(&self, millis: i64) {
         self.skew_millis.store(millis, Ordering::Relaxed);
     }
 

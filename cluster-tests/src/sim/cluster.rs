@@ -27,7 +27,7 @@ const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duratio
 const MEMBER_POLL_NANOS: u64 = 20_000_000;
 
 /// The machines of a simulation.
-pub struct Cluster {
+pub(crate) struct Cluster {
     clock: WorldClock,
     network: Network,
     setup: Arc<Setup>,
@@ -51,7 +51,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// The machines, all of them off, with empty disks. Nodes print log lines of at least `log`.
-    pub fn new(knobs: Knobs, log: Option<Level>, rng: &SimRng, trace: Trace) -> Self {
+    pub(crate) fn new(knobs: Knobs, log: Option<Level>, rng: &SimRng, trace: Trace) -> Self {
         let clock = WorldClock::new();
         clock.set_os_clock();
         if log.is_some() {
@@ -83,37 +83,37 @@ impl Cluster {
     }
 
     /// The time of the world.
-    pub fn clock(&self) -> &WorldClock {
+    pub(crate) fn clock(&self) -> &WorldClock {
         &self.clock
     }
 
     /// Now, in the time of the world.
-    pub fn now(&self) -> Monotonic {
+    pub(crate) fn now(&self) -> Monotonic {
         self.clock.monotonic()
     }
 
     /// The network between all machines.
-    pub fn network(&self) -> &Network {
+    pub(crate) fn network(&self) -> &Network {
         &self.network
     }
 
     /// The configuration shared by all nodes.
-    pub fn setup(&self) -> &Setup {
+    pub(crate) fn setup(&self) -> &Setup {
         &self.setup
     }
 
     /// The trace of the simulation.
-    pub fn trace(&self) -> &Trace {
+    pub(crate) fn trace(&self) -> &Trace {
         &self.trace
     }
 
     /// The machine of all clients.
-    pub fn clients(&self) -> &Machine {
+    pub(crate) fn clients(&self) -> &Machine {
         &self.clients
     }
 
     /// Starts `task` on the machine of all clients. The receiver gets its result in a later tick.
-    pub fn spawn_client<T: Send + 'static>(
+    pub(crate) fn spawn_client<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> mpsc::Receiver<T> {
@@ -124,32 +124,32 @@ impl Cluster {
     }
 
     /// All nodes, by id.
-    pub fn nodes(&self) -> impl Iterator<Item = &SimNode> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &SimNode> {
         self.nodes.values()
     }
 
     /// The ids of all nodes.
-    pub fn ids(&self) -> Vec<NodeId> {
+    pub(crate) fn ids(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
     }
 
     /// Whether there is such a node: one that was removed is gone once it has ended.
-    pub fn has(&self, id: NodeId) -> bool {
+    pub(crate) fn has(&self, id: NodeId) -> bool {
         self.nodes.contains_key(&id)
     }
 
     /// The nodes that were removed and have ended.
-    pub fn departed(&self) -> &BTreeSet<NodeId> {
+    pub(crate) fn departed(&self) -> &BTreeSet<NodeId> {
         &self.departed
     }
 
     /// From now on, starts every newly added member, as an operator would.
-    pub fn enable_joins(&mut self) {
+    pub(crate) fn enable_joins(&mut self) {
         self.joins_enabled = true;
     }
 
     /// Requests a membership change from `leader` and ignores the result.
-    pub fn change_members(&self, leader: NodeId, change: MemberChange, deadline: Duration) {
+    pub(crate) fn change_members(&self, leader: NodeId, change: MemberChange, deadline: Duration) {
         let asked = Arc::clone(&self.changes);
         self.node(leader).spawn_inside(|inside| async move {
             drop(inside.raft.change_members(change, None, deadline).await);
@@ -158,7 +158,7 @@ impl Cluster {
     }
 
     /// Whether the nodes are exactly the members, all are voters, and no change is pending.
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         if Arc::strong_count(&self.changes) > 1 {
             return false;
         }
@@ -195,7 +195,7 @@ impl Cluster {
     }
 
     /// Creates and starts a node, with the addresses of `seeds` or else of the first members.
-    pub fn join(&mut self, id: NodeId, seeds: Vec<NodeId>) {
+    pub(crate) fn join(&mut self, id: NodeId, seeds: Vec<NodeId>) {
         let rng = self.rng.fork(&format!("recruit {id}"));
         let node = new_node(id, &self.setup, &self.clock, &self.trace, rng);
         self.nodes.insert(id, node.joining(seeds));
@@ -206,7 +206,7 @@ impl Cluster {
     ///
     /// # Panics
     /// When the cluster has none of this id.
-    pub fn node(&self, id: NodeId) -> &SimNode {
+    pub(crate) fn node(&self, id: NodeId) -> &SimNode {
         &self.nodes[&id]
     }
 
@@ -214,48 +214,48 @@ impl Cluster {
     ///
     /// # Panics
     /// When the cluster has none of this id.
-    pub fn node_mut(&mut self, id: NodeId) -> &mut SimNode {
+    pub(crate) fn node_mut(&mut self, id: NodeId) -> &mut SimNode {
         self.nodes.get_mut(&id).expect("only ids of nodes are used")
     }
 
     /// The disk of a node.
-    pub fn disk(&self, id: NodeId) -> &SimDisk {
+    pub(crate) fn disk(&self, id: NodeId) -> &SimDisk {
         self.node(id).disk()
     }
 
     /// Makes the disk of a node as fast as it is between faults.
-    pub fn reset_disk_speed(&self, id: NodeId) {
+    pub(crate) fn reset_disk_speed(&self, id: NodeId) {
         self.disk(id).set_speed(self.setup.knobs.disk_speed);
     }
 
     /// The ids of all nodes except `but`.
-    pub fn others(&self, but: NodeId) -> Vec<NodeId> {
+    pub(crate) fn others(&self, but: NodeId) -> Vec<NodeId> {
         self.nodes.keys().copied().filter(|id| *id != but).collect()
     }
 
     /// The highest id that a node has or had.
-    pub fn newest_id(&self) -> Option<NodeId> {
+    pub(crate) fn newest_id(&self) -> Option<NodeId> {
         self.nodes.keys().chain(&self.departed).max().copied()
     }
 
     /// Writes to the trace what happens now in `part`.
-    pub fn note(&self, part: &'static str, text: std::fmt::Arguments<'_>) {
+    pub(crate) fn note(&self, part: &'static str, text: std::fmt::Arguments<'_>) {
         self.trace.note(self.now(), part, text);
     }
 
     /// The exits of the processes that ended by themselves so far.
-    pub fn ended(&self) -> &[(NodeId, Exit)] {
+    pub(crate) fn ended(&self) -> &[(NodeId, Exit)] {
         &self.ended
     }
 
     /// Those of one node.
-    pub fn exits(&self, id: NodeId) -> impl Iterator<Item = &Exit> {
+    pub(crate) fn exits(&self, id: NodeId) -> impl Iterator<Item = &Exit> {
         let own = self.ended.iter().filter(move |(node, _)| *node == id);
         own.map(|(_, exit)| exit)
     }
 
     /// Starts the process of a node, unless there is one.
-    pub fn start(&mut self, id: NodeId) {
+    pub(crate) fn start(&mut self, id: NodeId) {
         self.restarts.remove(&id);
         let node = self.nodes.get_mut(&id).expect("only ids of nodes are used");
         if !node.is_up() {
@@ -266,14 +266,14 @@ impl Cluster {
     }
 
     /// Starts all nodes that have no process.
-    pub fn start_all(&mut self) {
+    pub(crate) fn start_all(&mut self) {
         for id in self.ids() {
             self.start(id);
         }
     }
 
     /// Kills a node's process or cuts its power. The node stays down until it is started.
-    pub fn kill(&mut self, id: NodeId, death: Death) {
+    pub(crate) fn kill(&mut self, id: NodeId, death: Death) {
         self.restarts.remove(&id);
         self.note("node", format_args!("n{id} dies: {death:?}"));
         let network = self.network.clone();
@@ -286,38 +286,38 @@ impl Cluster {
     }
 
     /// Ends a node's process as `death` does, and starts another in the same tick.
-    pub fn restart(&mut self, id: NodeId, death: Death) {
+    pub(crate) fn restart(&mut self, id: NodeId, death: Death) {
         self.kill(id, death);
         self.start(id);
     }
 
     /// Kills the processes of these nodes or cuts their power, in this order.
-    pub fn kill_all(&mut self, ids: &[NodeId], death: Death) {
+    pub(crate) fn kill_all(&mut self, ids: &[NodeId], death: Death) {
         for id in ids {
             self.kill(*id, death);
         }
     }
 
     /// Removes the machine of a node that is off, for good.
-    pub fn destroy(&mut self, id: NodeId) {
+    pub(crate) fn destroy(&mut self, id: NodeId) {
         self.nodes.remove(&id);
         self.departed.insert(id);
     }
 
     /// Freezes or resumes the process of a node.
-    pub fn freeze(&mut self, id: NodeId, frozen: bool) {
+    pub(crate) fn freeze(&mut self, id: NodeId, frozen: bool) {
         self.note("node", format_args!("n{id} frozen: {frozen}"));
         self.node_mut(id).freeze(frozen);
     }
 
     /// Asks a node to end gracefully; the supervisor starts it again.
-    pub fn stop(&mut self, id: NodeId, grace: Duration) {
+    pub(crate) fn stop(&mut self, id: NodeId, grace: Duration) {
         self.note("node", format_args!("n{id} is asked to stop"));
         self.node_mut(id).stop(grace);
     }
 
     /// Runs one tick: delivers messages, runs the machines, then the supervisor.
-    pub fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         let tick = self.setup.knobs.tick;
         self.clock.advance(tick);
         self.clock.set_os_clock();
@@ -362,17 +362,17 @@ impl Cluster {
     }
 
     /// Sets the damage limit. Call it before any damage is done.
-    pub fn allow_damage(&mut self, mode: DamageMode) {
+    pub(crate) fn allow_damage(&mut self, mode: DamageMode) {
         self.budget = DamageBudget::new(mode, self.setup.nodes());
     }
 
     /// Whether the damage allows the cluster to halt. Its replies must still be correct.
-    pub fn may_halt(&self) -> bool {
+    pub(crate) fn may_halt(&self) -> bool {
         self.budget.may_halt()
     }
 
     /// Corrupts a node's disk if the damage limit allows it. Returns whether it did.
-    pub fn damage(&mut self, id: NodeId, damage: Damage, class: FileClass) -> bool {
+    pub(crate) fn damage(&mut self, id: NodeId, damage: Damage, class: FileClass) -> bool {
         let (disk, target) = (self.node(id).disk(), DamageTarget::Class(class));
         let is_done = self.budget.allows(id) && disk.damage(damage, target).is_some();
         if is_done {
@@ -382,7 +382,7 @@ impl Cluster {
     }
 
     /// Puts an empty disk into a node that is off.
-    pub fn wipe(&mut self, id: NodeId) {
+    pub(crate) fn wipe(&mut self, id: NodeId) {
         let rng = self.rng.fork(&format!("empty disk of {id}"));
         let clock = Arc::new(self.clock.clone());
         let disk = SimDisk::new(id, rng, self.trace.clone(), clock);
@@ -392,30 +392,30 @@ impl Cluster {
     }
 
     /// Puts the disk of a node that is off back to what it held at a snapshot.
-    pub fn roll_back(&mut self, id: NodeId, snapshot: &VolumeSnapshot) {
+    pub(crate) fn roll_back(&mut self, id: NodeId, snapshot: &VolumeSnapshot) {
         let disk = self.node(id).disk().rolled_back(snapshot);
         self.node_mut(id).replace_disk(disk);
         self.lose(id);
     }
 
     /// Records that a node has lost data, so that it may stay down permanently.
-    pub fn lose(&mut self, id: NodeId) {
+    pub(crate) fn lose(&mut self, id: NodeId) {
         self.budget.record(id);
         self.newly_damaged.push(id);
     }
 
     /// The nodes whose disks were damaged since the last call.
-    pub fn take_damaged(&mut self) -> Vec<NodeId> {
+    pub(crate) fn take_damaged(&mut self) -> Vec<NodeId> {
         std::mem::take(&mut self.newly_damaged)
     }
 
     /// Whether a node's disk was damaged.
-    pub fn is_damaged(&self, id: NodeId) -> bool {
+    pub(crate) fn is_damaged(&self, id: NodeId) -> bool {
         self.budget.is_damaged(id)
     }
 
     /// The Raft status of each serving node.
-    pub fn statuses(&self) -> BTreeMap<NodeId, RaftStatus> {
+    pub(crate) fn statuses(&self) -> BTreeMap<NodeId, RaftStatus> {
         let status = |node: &SimNode| {
             let status = node.observe(|inside| inside.raft.status())?;
             Some((node.id(), status))
@@ -424,7 +424,7 @@ impl Cluster {
     }
 
     /// Of the nodes that claim leadership, the one with the highest term.
-    pub fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<NodeId> {
         let statuses = self.statuses();
         let leaders = statuses
             .iter()

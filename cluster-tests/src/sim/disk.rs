@@ -31,13 +31,16 @@ use kelp_seams::{Clock, Monotonic};
 use kelp_state::NodeId;
 use kelp_storage::testing::MemFs;
 
-pub use self::budget::{DamageBudget, DamageMode};
-pub use self::counters::DiskCounters;
-pub use self::damage::{Damage, DamageDone, DamageTarget, FileClass};
+pub(crate) use self::budget::DamageBudget;
+pub use self::budget::DamageMode;
+pub(crate) use self::counters::DiskCounters;
+pub use self::damage::Damage;
+pub(crate) use self::damage::{DamageDone, DamageTarget, FileClass};
 use self::fault::Operation;
-pub use self::fault::{DiskFault, DiskFaultKind, Lasts};
+pub(crate) use self::fault::{DiskFault, DiskFaultKind};
 use self::power::PowerCut;
-pub use self::speed::{DiskSpeed, IoBatch, IoTime};
+pub use self::speed::DiskSpeed;
+pub(crate) use self::speed::IoBatch;
 use self::timeline::{BatchEnd, Timeline};
 use super::{SimRng, Trace, lock};
 
@@ -48,12 +51,12 @@ type Wake = Box<dyn FnOnce() + Send>;
 
 /// The disk of one node process. Clones share it.
 #[derive(Clone)]
-pub struct SimDisk {
+pub(crate) struct SimDisk {
     mount: Arc<Mount>,
 }
 
 /// A point-in-time copy of a disk.
-pub struct VolumeSnapshot(MemFs);
+pub(crate) struct VolumeSnapshot(MemFs);
 
 /// One process's view of the drive.
 struct Mount {
@@ -83,7 +86,7 @@ struct Drive {
 
 impl SimDisk {
     /// An empty disk. `clock` is the world's: it stamps the trace and orders operations in time.
-    pub fn new(node: NodeId, rng: SimRng, trace: Trace, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(node: NodeId, rng: SimRng, trace: Trace, clock: Arc<dyn Clock>) -> Self {
         let drive = Drive {
             rng,
             speed: DiskSpeed::INSTANT,
@@ -126,7 +129,7 @@ impl SimDisk {
     /// Simulates a kill. Returns the disk of the next process, where unsynced data is visible but
     /// still not durable. This disk is frozen: later operations fail and change nothing.
     #[must_use]
-    pub fn killed(&self) -> Self {
+    pub(crate) fn killed(&self) -> Self {
         let before = self.freeze();
         lock(&self.mount.drive).counters.kills += 1;
         self.next(self.mount.memory.kill_before(before))
@@ -134,7 +137,7 @@ impl SimDisk {
 
     /// Freezes this disk and returns one with the synced data and a random part of the rest.
     #[must_use]
-    pub fn power_cut(&self) -> Self {
+    pub(crate) fn power_cut(&self) -> Self {
         let before = self.freeze();
         let mut cut = PowerCut::draw(&lock(&self.mount.drive).rng);
         let memory = self.mount.memory.crash_before(before, &mut cut);
@@ -147,7 +150,7 @@ impl SimDisk {
     }
 
     /// Takes a crash-consistent snapshot of the volume.
-    pub fn snapshot(&self) -> VolumeSnapshot {
+    pub(crate) fn snapshot(&self) -> VolumeSnapshot {
         let reached = lock(&self.mount.view).timeline.reached(self.now());
         self.finish_changes(reached.settled);
         let mut cut = PowerCut::draw(&lock(&self.mount.drive).rng);
@@ -156,39 +159,43 @@ impl SimDisk {
 
     /// Returns a disk restored from `snapshot`. No process may be running.
     #[must_use]
-    pub fn rolled_back(&self, snapshot: &VolumeSnapshot) -> Self {
+    pub(crate) fn rolled_back(&self, snapshot: &VolumeSnapshot) -> Self {
         self.freeze();
         self.note(format_args!("goes back to a snapshot"));
         self.next(snapshot.0.kill_clone())
     }
 
     /// Gives one file the content that it has in `snapshot`. Returns whether that has changed it.
-    pub fn roll_back_file(&self, path: &Path, snapshot: &VolumeSnapshot) -> io::Result<bool> {
+    pub(crate) fn roll_back_file(
+        &self,
+        path: &Path,
+        snapshot: &VolumeSnapshot,
+    ) -> io::Result<bool> {
         self.note(format_args!("{} goes back", path.display()));
         let bytes = snapshot.0.durable_bytes(path)?;
         self.mount.memory.overwrite_durable(path, 0, &bytes)
     }
 
     /// Whether the process that it belonged to died.
-    pub fn is_frozen(&self) -> bool {
+    pub(crate) fn is_frozen(&self) -> bool {
         lock(&self.mount.view).frozen
     }
 
     /// Begins a batch of operations, see [`IoBatch`]. Batches do not nest, and end when they are
     /// first asked for their time.
-    pub fn begin(&self) -> IoBatch {
+    pub(crate) fn begin(&self) -> IoBatch {
         lock(&self.mount.view).timeline.begin_batch();
         self.mount.memory.hold_syncs(true);
         IoBatch::new(self.clone())
     }
 
     /// Completes all batches in flight.
-    pub fn finish_all(&self) {
+    pub(crate) fn finish_all(&self) {
         self.finish_changes(self.mount.memory.position());
     }
 
     /// Calls `wake` once the disk is not stalled; at once when it is not.
-    pub fn on_unstall(&self, wake: Wake) {
+    pub(crate) fn on_unstall(&self, wake: Wake) {
         if self.is_stalled() {
             lock(&self.mount.view).wakes.push(wake);
         } else {
@@ -197,7 +204,7 @@ impl SimDisk {
     }
 
     /// Stalls or resumes the disk of the current process. No batch completes during a stall.
-    pub fn set_stalled(&self, stalled: bool) {
+    pub(crate) fn set_stalled(&self, stalled: bool) {
         let mut drive = lock(&self.mount.drive);
         if drive.stalled == stalled {
             return;
@@ -222,12 +229,12 @@ impl SimDisk {
     }
 
     /// Whether the disk is stalled.
-    pub fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         lock(&self.mount.drive).stalled
     }
 
     /// A one-word name for the drive's current fault, if any. `usual` is its healthy speed.
-    pub fn fault_state(&self, usual: DiskSpeed) -> Option<&'static str> {
+    pub(crate) fn fault_state(&self, usual: DiskSpeed) -> Option<&'static str> {
         let drive = lock(&self.mount.drive);
         let active_faults = [
             (drive.stalled, "stalled"),
@@ -240,22 +247,22 @@ impl SimDisk {
     }
 
     /// How long operations take from now on.
-    pub fn set_speed(&self, speed: DiskSpeed) {
+    pub(crate) fn set_speed(&self, speed: DiskSpeed) {
         lock(&self.mount.drive).speed = speed;
     }
 
     /// Schedules a fault for a future operation.
-    pub fn inject(&self, fault: DiskFault) {
+    pub(crate) fn inject(&self, fault: DiskFault) {
         lock(&self.mount.drive).faults.push(fault);
     }
 
     /// Clears all pending and sticky faults. Corruption stays.
-    pub fn heal(&self) {
+    pub(crate) fn heal(&self) {
         lock(&self.mount.drive).faults.clear();
     }
 
     /// How many bytes fit; none = no limit. Files that are larger already stay.
-    pub fn set_capacity(&self, capacity: Option<u64>) {
+    pub(crate) fn set_capacity(&self, capacity: Option<u64>) {
         let mut drive = lock(&self.mount.drive);
         if drive.capacity == capacity {
             return;
@@ -266,18 +273,18 @@ impl SimDisk {
     }
 
     /// The sum of the lengths of all files, which is what the capacity limits.
-    pub fn used_bytes(&self) -> u64 {
+    pub(crate) fn used_bytes(&self) -> u64 {
         self.mount.memory.used_bytes()
     }
 
     /// Whether the file exists. Does not count as an operation.
-    pub fn has(&self, path: &Path) -> bool {
+    pub(crate) fn has(&self, path: &Path) -> bool {
         let files = self.mount.memory.files();
         files.iter().any(|(file, _)| file == path)
     }
 
     /// Corrupts durable bytes. Returns `None` if the disk is frozen or no file is suitable.
-    pub fn damage(&self, damage: Damage, target: DamageTarget) -> Option<DamageDone> {
+    pub(crate) fn damage(&self, damage: Damage, target: DamageTarget) -> Option<DamageDone> {
         if self.is_frozen() {
             return None;
         }
@@ -289,7 +296,7 @@ impl SimDisk {
     }
 
     /// Operation and fault counts across all boots.
-    pub fn counters(&self) -> DiskCounters {
+    pub(crate) fn counters(&self) -> DiskCounters {
         lock(&self.mount.drive).counters
     }
 

@@ -22,7 +22,7 @@ const SLOW_WORK_PAUSE: Duration = Duration::from_millis(1);
 const SLOW_WORK_PERMILLE: u64 = 200;
 
 /// The executor of one node process.
-pub struct SimExecutor {
+pub(crate) struct SimExecutor {
     runtime: Handle,
     clock: Arc<NodeClock>,
     disk: SimDisk,

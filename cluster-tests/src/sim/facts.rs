@@ -9,7 +9,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use finder::{Finder, Sample};
+pub(crate) use finder::{Finder, Sample};
 
 /// A situation that a run can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -136,21 +136,21 @@ const NAMES: &[(Fact, &str)] = &[
 
 /// How often each fact was reached in a run.
 #[derive(Debug, Default)]
-pub struct Facts(BTreeMap<Fact, u64>);
+pub(crate) struct Facts(BTreeMap<Fact, u64>);
 
 impl Facts {
     /// Counts one occurrence of `fact`.
-    pub fn record(&mut self, fact: Fact) {
+    pub(crate) fn record(&mut self, fact: Fact) {
         *self.0.entry(fact).or_default() += 1;
     }
 
     /// The number of occurrences of `fact`.
-    pub fn count(&self, fact: Fact) -> u64 {
+    pub(crate) fn count(&self, fact: Fact) -> u64 {
         self.0.get(&fact).copied().unwrap_or(0)
     }
 
     /// The names of all facts with their counts, those that were never reached included.
-    pub fn named(&self) -> BTreeMap<String, u64> {
+    pub(crate) fn named(&self) -> BTreeMap<String, u64> {
         let row = |&(fact, name): &(Fact, &str)| (name.to_owned(), self.count(fact));
         NAMES.iter().map(row).collect()
     }

@@ -7,7 +7,7 @@ use kelp_state::NodeId;
 
 /// A machine: one that runs a node, or one that runs clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Host {
+pub(crate) enum Host {
     /// Runs the node of this id.
     Node(NodeId),
     /// Runs clients; counted from 0.
@@ -19,7 +19,7 @@ impl Host {
     ///
     /// # Panics
     /// For node ids over 255, which no simulation uses.
-    pub fn address(self) -> IpAddr {
+    pub(crate) fn address(self) -> IpAddr {
         let (third, last) = match self {
             Self::Node(node) => (
                 0,
@@ -31,7 +31,7 @@ impl Host {
     }
 
     /// The machine with this address.
-    pub fn at(address: IpAddr) -> Option<Self> {
+    pub(crate) fn at(address: IpAddr) -> Option<Self> {
         let IpAddr::V4(address) = address else {
             return None;
         };

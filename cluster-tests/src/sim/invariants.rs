@@ -49,11 +49,11 @@ use kelp_storage::raft::EntryTerm;
 use super::Trace;
 use chains::Chains;
 use clocks::Clocks;
-pub use clocks::ShownClock;
+pub(crate) use clocks::ShownClock;
 pub use committed::{CommittedEntry, CommittedLog};
 use ids::Ids;
 use leaders::Leaders;
-pub use observed::Observed;
+pub(crate) use observed::Observed;
 use proposed::Proposed;
 pub use violation::{InvariantViolation, Mark, Order};
 use watched::Watched;
@@ -62,19 +62,19 @@ use watched::Watched;
 const NO_VOTE: EntryTerm = EntryTerm { term: 0, leader: 0 };
 
 /// A node that has a process.
-pub struct Process<'a> {
+pub(crate) struct Process<'a> {
     /// The node.
-    pub node: NodeId,
+    pub(crate) node: NodeId,
     /// The number of this process run, counted by the simulator.
-    pub incarnation: u64,
+    pub(crate) incarnation: u64,
     /// The boot number counted by the node itself; `None` until it serves.
-    pub boot: Option<u64>,
+    pub(crate) boot: Option<u64>,
     /// Its replica, once created. It must be checked before it receives any message.
-    pub replica: Option<&'a dyn Observed>,
+    pub(crate) replica: Option<&'a dyn Observed>,
 }
 
 /// The invariants of one cluster, and what is known of its nodes.
-pub struct Invariants {
+pub(crate) struct Invariants {
     trace: Trace,
     nodes: BTreeMap<NodeId, Watched>,
     committed: CommittedLog,
@@ -87,7 +87,7 @@ pub struct Invariants {
 
 impl Invariants {
     /// A checker for a new cluster. It writes commits to `trace`.
-    pub fn new(trace: Trace) -> Self {
+    pub(crate) fn new(trace: Trace) -> Self {
         Self {
             trace,
             nodes: BTreeMap::new(),
@@ -101,22 +101,22 @@ impl Invariants {
     }
 
     /// All entries that are known to be committed.
-    pub fn committed(&self) -> &CommittedLog {
+    pub(crate) fn committed(&self) -> &CommittedLog {
         &self.committed
     }
 
     /// The latest inspection of a node.
-    pub fn last_seen(&self, node: NodeId) -> Option<&Inspection> {
+    pub(crate) fn last_seen(&self, node: NodeId) -> Option<&Inspection> {
         self.nodes.get(&node)?.seen()
     }
 
     /// Exempts `node` from durability checks, because data loss was injected on its disk.
-    pub fn exempt(&mut self, node: NodeId) {
+    pub(crate) fn exempt(&mut self, node: NodeId) {
         self.nodes.entry(node).or_default().exempt();
     }
 
     /// Allows `node`, which restarts from scratch in its directory, to rejoin with the same id.
-    pub fn renewed(&mut self, node: NodeId) {
+    pub(crate) fn renewed(&mut self, node: NodeId) {
         self.ids.renewed(node);
     }
 
@@ -124,7 +124,7 @@ impl Invariants {
     ///
     /// # Errors
     /// The first broken invariant that it finds.
-    pub fn check(
+    pub(crate) fn check(
         &mut self,
         now: Monotonic,
         processes: &[Process<'_>],
@@ -175,7 +175,7 @@ impl Invariants {
     ///
     /// # Errors
     /// One of them jumped, or is too fast or too slow.
-    pub fn check_clocks(
+    pub(crate) fn check_clocks(
         &mut self,
         now: Monotonic,
         shown: &[ShownClock],

@@ -15,7 +15,7 @@ use super::clock::{NodeClock, WorldClock};
 const MILLION: u128 = 1_000_000;
 
 /// A machine that runs. Dropping it kills its process: all of its tasks go at once.
-pub struct Machine {
+pub(crate) struct Machine {
     runtime: Runtime,
     clock: Arc<NodeClock>,
     start: Instant,
@@ -30,7 +30,7 @@ impl Machine {
     ///
     /// # Panics
     /// When the runtime cannot be created.
-    pub fn new(world: &WorldClock, drift_ppm: i32) -> Self {
+    pub(crate) fn new(world: &WorldClock, drift_ppm: i32) -> Self {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -53,28 +53,28 @@ impl Machine {
     }
 
     /// The machine's clock.
-    pub fn clock(&self) -> &Arc<NodeClock> {
+    pub(crate) fn clock(&self) -> &Arc<NodeClock> {
         &self.clock
     }
 
     /// Where its tasks run.
-    pub fn handle(&self) -> &Handle {
+    pub(crate) fn handle(&self) -> &Handle {
         self.runtime.handle()
     }
 
     /// Starts a task on it.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
     }
 
     /// Runs the closure in the machine's runtime context, so that it sees the machine's time.
-    pub fn inside<T>(&self, observe: impl FnOnce() -> T) -> T {
+    pub(crate) fn inside<T>(&self, observe: impl FnOnce() -> T) -> T {
         let _inside = self.runtime.enter();
         observe()
     }
 
     /// Runs the machine while `distance` of true time passes: each of its timers at its own time.
-    pub fn advance(&mut self, distance: Duration) {
+    pub(crate) fn advance(&mut self, distance: Duration) {
         let until = self.pass(distance);
         self.runtime.block_on(async move {
             tokio::time::sleep_until(until).await;
@@ -84,7 +84,7 @@ impl Machine {
     }
 
     /// Jumps ahead by `distance`, as after a freeze. Timers in that period fire late.
-    pub fn leap(&mut self, distance: Duration) {
+    pub(crate) fn leap(&mut self, distance: Duration) {
         let until = self.pass(distance);
         self.runtime.block_on(async move {
             let gap = until.saturating_duration_since(Instant::now());

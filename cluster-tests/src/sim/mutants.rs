@@ -15,7 +15,7 @@ use super::plan::{FaultKind, Plan};
 use super::shards::{self, ShardRun};
 
 /// All planted bugs, sorted by name.
-pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
+pub(crate) static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
     let mut all = [
         list::MUTANTS,
         redis::MUTANTS,
@@ -29,26 +29,31 @@ pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
 });
 
 /// Each mutant must be found within this many seeds.
-pub const SEEDS_MAX: u64 = 200;
+pub(crate) const SEEDS_MAX: u64 = 200;
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug)]
-pub struct Mutant {
+pub(crate) struct Mutant {
     /// The value of `KELP_MUTANT` that enables it.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// The files where it is planted, from the root of the repository, with spaces between them.
-    pub place: &'static str,
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "a test compares it with the code")
+    )]
+    pub(crate) place: &'static str,
     /// The bug and its consequence.
-    pub bug: &'static str,
+    pub(crate) bug: &'static str,
     /// What a run needs for it to show.
-    pub needs: Needs,
+    pub(crate) needs: Needs,
     /// The check that must detect it.
-    pub finder: &'static str,
+    #[expect(dead_code, reason = "it is for the reader of the table")]
+    pub(crate) finder: &'static str,
 }
 
 /// The runs that expose a planted bug.
 #[derive(Clone, Copy, Debug)]
-pub enum Needs {
+pub(crate) enum Needs {
     /// Any run.
     Traffic,
     /// A run with any of these faults.
@@ -65,7 +70,7 @@ pub enum Needs {
 
 impl Needs {
     /// Whether a run of `plan` is worth trying. The plan of a scenario always is.
-    pub fn is_met_by(self, plan: &Plan) -> bool {
+    pub(crate) fn is_met_by(self, plan: &Plan) -> bool {
         match self {
             Self::Traffic | Self::Scenario(_) | Self::Shards(_) | Self::Backups => true,
             Self::Faults(kinds) => kinds.iter().any(|kind| plan.faults.contains(kind)),
@@ -75,7 +80,7 @@ impl Needs {
 }
 
 /// The mutant of this name.
-pub fn named(name: &str) -> Option<&'static Mutant> {
+pub(crate) fn named(name: &str) -> Option<&'static Mutant> {
     MUTANTS.iter().find(|mutant| mutant.name == name)
 }
 

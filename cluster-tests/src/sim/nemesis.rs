@@ -71,7 +71,7 @@ pub(crate) enum Remedy {
 }
 
 /// Faults of one kind.
-pub struct Nemesis {
+pub(crate) struct Nemesis {
     kind: FaultKind,
     rng: SimRng,
     pause_max: Duration,
@@ -89,7 +89,7 @@ pub struct Nemesis {
 
 impl Nemesis {
     /// Faults of `kind` as `plan` wants them, from `now` on.
-    pub fn new(kind: FaultKind, plan: &Plan, now: Monotonic) -> Self {
+    pub(crate) fn new(kind: FaultKind, plan: &Plan, now: Monotonic) -> Self {
         let rng = SimRng::new(plan.seed).fork(kind.name());
         let first = now + rng.duration(Duration::ZERO, plan.fault_pause);
         Self {
@@ -107,17 +107,17 @@ impl Nemesis {
     }
 
     /// Its kind.
-    pub fn kind(&self) -> FaultKind {
+    pub(crate) fn kind(&self) -> FaultKind {
         self.kind
     }
 
     /// The number of faults that took effect. Disk errors are only counted when the fault ends.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
     /// Begins or ends a fault when it is time to.
-    pub fn step(&mut self, cluster: &mut Cluster) {
+    pub(crate) fn step(&mut self, cluster: &mut Cluster) {
         let now = cluster.now();
         if let Some((until, _)) = &self.held {
             let until = *until;

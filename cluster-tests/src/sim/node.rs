@@ -29,33 +29,33 @@ pub(super) const SPAN: &str = "sim";
 
 /// The internals of a running node that tests may inspect.
 #[derive(Clone)]
-pub struct Inside {
+pub(crate) struct Inside {
     /// The replica.
-    pub raft: Raft,
+    pub(crate) raft: Raft,
     /// The engine.
-    pub database: Database,
+    pub(crate) database: Database,
     /// What it knows of the scheduled backups.
-    pub backups: Arc<dyn Fn() -> Option<ReportedBackups> + Send + Sync>,
+    pub(crate) backups: Arc<dyn Fn() -> Option<ReportedBackups> + Send + Sync>,
     /// Whether its start is counted.
     counted: watch::Receiver<bool>,
 }
 
 /// How a process ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exit {
+pub(crate) struct Exit {
     /// The exit message.
-    pub reason: String,
+    pub(crate) reason: String,
     /// Whether its data is damaged, so that a restart would fail too.
-    pub damaged: bool,
+    pub(crate) damaged: bool,
     /// Whether the scrub found the damage.
-    pub scrubbed: bool,
+    pub(crate) scrubbed: bool,
     /// Whether it was removed from the cluster.
-    pub removed: bool,
+    pub(crate) removed: bool,
 }
 
 /// The state of a node's process.
 #[derive(Clone)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Its process was started and does not serve yet.
     Starting,
     /// It serves.
@@ -75,7 +75,7 @@ struct Incarnation {
 }
 
 /// A node and its machine.
-pub struct SimNode {
+pub(crate) struct SimNode {
     id: NodeId,
     setup: Arc<Setup>,
     rng: SimRng,
@@ -95,7 +95,7 @@ pub struct SimNode {
 
 impl SimNode {
     /// A node that was never started, with an empty disk.
-    pub fn new(id: NodeId, setup: Arc<Setup>, disk: SimDisk, rng: SimRng) -> Self {
+    pub(crate) fn new(id: NodeId, setup: Arc<Setup>, disk: SimDisk, rng: SimRng) -> Self {
         Self {
             id,
             features: setup.knobs.features,
@@ -113,32 +113,32 @@ impl SimNode {
 
     /// Makes it start as with `--join` and the addresses of `seeds`.
     #[must_use]
-    pub fn joining(self, seeds: Vec<NodeId>) -> Self {
+    pub(crate) fn joining(self, seeds: Vec<NodeId>) -> Self {
         Self { seeds, ..self }
     }
 
     /// Its identity.
-    pub fn id(&self) -> NodeId {
+    pub(crate) fn id(&self) -> NodeId {
         self.id
     }
 
     /// The disk as it is now.
-    pub fn disk(&self) -> &SimDisk {
+    pub(crate) fn disk(&self) -> &SimDisk {
         &self.disk
     }
 
     /// How often its process was started.
-    pub fn starts(&self) -> u64 {
+    pub(crate) fn starts(&self) -> u64 {
         self.starts
     }
 
     /// Whether it has a process.
-    pub fn is_up(&self) -> bool {
+    pub(crate) fn is_up(&self) -> bool {
         self.incarnation.is_some()
     }
 
     /// Whether its process has started, and has neither ended nor been asked to.
-    pub fn is_serving(&self) -> bool {
+    pub(crate) fn is_serving(&self) -> bool {
         let is_running = |process: &Incarnation| {
             process.stop.is_some() && matches!(*lock(&process.phase), Phase::Running(_))
         };
@@ -146,24 +146,24 @@ impl SimNode {
     }
 
     /// Whether its process is frozen.
-    pub fn is_frozen(&self) -> bool {
+    pub(crate) fn is_frozen(&self) -> bool {
         self.frozen.is_some()
     }
 
     /// The state of its process, if it has one.
-    pub fn phase(&self) -> Option<Phase> {
+    pub(crate) fn phase(&self) -> Option<Phase> {
         self.incarnation
             .as_ref()
             .map(|incarnation| lock(&incarnation.phase).clone())
     }
 
     /// The offset of its wall clock, which may be negative.
-    pub fn skew_millis(&self) -> i64 {
+    pub(crate) fn skew_millis(&self) -> i64 {
         self.skew_millis
     }
 
     /// Sets the offset of its wall clock, for this and later processes.
-    pub fn skew(&mut self, millis: i64) {
+    pub(crate) fn skew(&mut self, millis: i64) {
         self.skew_millis = millis;
         if let Some(incarnation) = &self.incarnation {
             incarnation.machine.clock().skew(millis);
@@ -171,7 +171,7 @@ impl SimNode {
     }
 
     /// A reading of its replicated clock; `None` without a replica.
-    pub fn shown_clock(&self) -> Option<ShownClock> {
+    pub(crate) fn shown_clock(&self) -> Option<ShownClock> {
         Some(ShownClock {
             node: self.id,
             incarnation: self.starts,
@@ -181,7 +181,7 @@ impl SimNode {
     }
 
     /// Its internals; `None` unless it serves.
-    pub fn inside(&self) -> Option<Inside> {
+    pub(crate) fn inside(&self) -> Option<Inside> {
         let phase = lock(&self.incarnation.as_ref()?.phase);
         match &*phase {
             Phase::Running(inside) => Some(inside.clone()),
@@ -190,7 +190,7 @@ impl SimNode {
     }
 
     /// Its boot number; `None` until it serves and has counted this boot.
-    pub fn boot(&self) -> Option<u64> {
+    pub(crate) fn boot(&self) -> Option<u64> {
         let phase = lock(&self.incarnation.as_ref()?.phase);
         match &*phase {
             Phase::Running(inside) if *inside.counted.borrow() => {
@@ -201,12 +201,12 @@ impl SimNode {
     }
 
     /// Its replica, once created. The replica runs before the node serves.
-    pub fn replica(&self) -> Option<Raft> {
+    pub(crate) fn replica(&self) -> Option<Raft> {
         lock(&self.incarnation.as_ref()?.replica).clone()
     }
 
     /// Inspects the node from within its runtime; `None` unless it serves.
-    pub fn observe<T>(&self, observe: impl FnOnce(&Inside) -> T) -> Option<T> {
+    pub(crate) fn observe<T>(&self, observe: impl FnOnce(&Inside) -> T) -> Option<T> {
         let incarnation = self.incarnation.as_ref()?;
         let phase = lock(&incarnation.phase);
         let Phase::Running(inside) = &*phase else {
@@ -216,7 +216,7 @@ impl SimNode {
     }
 
     /// Spawns a task with the node's internals. Nothing happens unless it serves.
-    pub fn spawn_inside<F>(&self, task: impl FnOnce(Inside) -> F)
+    pub(crate) fn spawn_inside<F>(&self, task: impl FnOnce(Inside) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -226,7 +226,7 @@ impl SimNode {
     }
 
     /// Starts its process; nothing happens while there is one.
-    pub fn start(&mut self, world: &WorldClock, network: &Network) {
+    pub(crate) fn start(&mut self, world: &WorldClock, network: &Network) {
         if self.incarnation.is_some() {
             return;
         }
@@ -295,7 +295,7 @@ impl SimNode {
     }
 
     /// Ends its process as `death` does, at once.
-    pub fn kill(&mut self, network: &Network, death: Death) {
+    pub(crate) fn kill(&mut self, network: &Network, death: Death) {
         let Some(incarnation) = self.incarnation.take() else {
             return;
         };
@@ -315,7 +315,7 @@ impl SimNode {
     }
 
     /// Takes the power from a machine without a process.
-    pub fn cut_power(&mut self) {
+    pub(crate) fn cut_power(&mut self) {
         if self.incarnation.is_none() {
             self.machine_starts += 1;
             self.disk = self.disk.power_cut();
@@ -323,19 +323,19 @@ impl SimNode {
     }
 
     /// Simulates installing another binary, which takes effect at the next start.
-    pub fn install(&mut self, known: KnownFeatures) {
+    pub(crate) fn install(&mut self, known: KnownFeatures) {
         self.features = known;
     }
 
     /// Puts another disk into a machine without a process.
-    pub fn replace_disk(&mut self, disk: SimDisk) {
+    pub(crate) fn replace_disk(&mut self, disk: SimDisk) {
         if self.incarnation.is_none() {
             self.disk = disk;
         }
     }
 
     /// Asks its process to end gracefully within `grace`.
-    pub fn stop(&mut self, grace: Duration) {
+    pub(crate) fn stop(&mut self, grace: Duration) {
         let stop = self
             .incarnation
             .as_mut()
@@ -347,7 +347,7 @@ impl SimNode {
     }
 
     /// Freezes or resumes its process. Timers fire late after a freeze.
-    pub fn freeze(&mut self, frozen: bool) {
+    pub(crate) fn freeze(&mut self, frozen: bool) {
         if frozen {
             if self.incarnation.is_some() {
                 self.frozen.get_or_insert_default();
@@ -358,7 +358,7 @@ impl SimNode {
     }
 
     /// Runs the node for one tick.
-    pub fn advance(&mut self, tick: Duration) {
+    pub(crate) fn advance(&mut self, tick: Duration) {
         let Some(incarnation) = &mut self.incarnation else {
             return;
         };
@@ -372,13 +372,13 @@ impl SimNode {
     }
 
     /// Whether it has stopped in order to start again at once.
-    pub fn is_restarting(&self) -> bool {
+    pub(crate) fn is_restarting(&self) -> bool {
         let asks = |process: &Incarnation| matches!(*lock(&process.phase), Phase::Restarting);
         self.incarnation.as_ref().is_some_and(asks)
     }
 
     /// If its process has exited, cleans it up and returns the exit status.
-    pub fn take_exit(&mut self, network: &Network) -> Option<Exit> {
+    pub(crate) fn take_exit(&mut self, network: &Network) -> Option<Exit> {
         let phase = lock(&self.incarnation.as_ref()?.phase);
         let Phase::Ended(exit) = &*phase else {
             return None;

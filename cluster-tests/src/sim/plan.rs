@@ -40,7 +40,7 @@ const ADDED_FAULTS: [(FaultKind, u64); 3] = [
 
 /// A kind of fault that a run may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum FaultKind {
+pub(crate) enum FaultKind {
     /// Processes are killed.
     Kill,
     /// Machines lose their power.
@@ -89,7 +89,7 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// All kinds.
-    pub const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -115,7 +115,7 @@ impl FaultKind {
     ];
 
     /// Its name in options and reports.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
             Self::PowerCut => "power-cut",
@@ -143,17 +143,17 @@ impl FaultKind {
     }
 
     /// Whether it ends processes at once.
-    pub const fn ends_processes(self) -> bool {
+    pub(crate) const fn ends_processes(self) -> bool {
         matches!(self, Self::Kill | Self::PowerCut | Self::Blackout)
     }
 
     /// Whether it may wait for a trigger, such as a write in flight.
-    pub const fn uses_triggers(self) -> bool {
+    pub(crate) const fn uses_triggers(self) -> bool {
         self.ends_processes() || matches!(self, Self::Isolation)
     }
 
     /// Whether it applies to this cluster size: a cut needs two nodes, and damage two intact ones.
-    pub const fn suits(self, nodes: u16) -> bool {
+    pub(crate) const fn suits(self, nodes: u16) -> bool {
         match self {
             Self::Isolation
             | Self::Halves
@@ -167,52 +167,52 @@ impl FaultKind {
     }
 
     /// The kind of this name.
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }
 
 /// How long each part of a run takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Phases {
+pub(crate) struct Phases {
     /// Without faults.
-    pub warm_up: Duration,
+    pub(crate) warm_up: Duration,
     /// With faults.
-    pub chaos: Duration,
+    pub(crate) chaos: Duration,
     /// Only a majority is healed, and it must make progress.
-    pub core: Duration,
+    pub(crate) core: Duration,
     /// All is healed and traffic continues.
-    pub calm: Duration,
+    pub(crate) calm: Duration,
 }
 
 /// Everything that a seed decides before the run starts.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The seed.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Sizes and times of the nodes.
-    pub knobs: Knobs,
+    pub(crate) knobs: Knobs,
     /// The network between faults.
-    pub profile: NetProfile,
+    pub(crate) profile: NetProfile,
     /// Which faults there are.
-    pub faults: BTreeSet<FaultKind>,
+    pub(crate) faults: BTreeSet<FaultKind>,
     /// How much of the cluster may be damaged.
-    pub budget: DamageMode,
+    pub(crate) budget: DamageMode,
     /// The pause between two faults of a kind, at most.
-    pub fault_pause: Duration,
+    pub(crate) fault_pause: Duration,
     /// How long each part takes.
-    pub phases: Phases,
+    pub(crate) phases: Phases,
     /// The traffic, by the names of workloads.
-    pub workloads: Vec<String>,
+    pub(crate) workloads: Vec<String>,
     /// Clients of each workload.
-    pub clients: u8,
+    pub(crate) clients: u8,
     /// Which log lines of nodes are printed; changes nothing else.
-    pub log: Option<tracing::Level>,
+    pub(crate) log: Option<tracing::Level>,
 }
 
 impl Plan {
     /// The plan of `seed`.
-    pub fn of(seed: u64) -> Self {
+    pub(crate) fn of(seed: u64) -> Self {
         let mut plan = Self::general(seed);
         plan.knobs.resp_outage = *SimRng::new(seed)
             .fork("outage")

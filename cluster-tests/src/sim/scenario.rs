@@ -40,11 +40,11 @@ use super::world::World;
 use super::{Cut, Failure, Host};
 
 /// A scripted run.
-pub struct Scenario {
+pub(crate) struct Scenario {
     /// Its name, in options and reports.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// The tested behaviour, and the system that had the bug.
-    pub about: &'static str,
+    pub(crate) about: &'static str,
     /// Adapts the random plan to the script.
     pub(super) prepare: fn(&mut Plan),
     /// The script, from the start of all nodes on.
@@ -52,7 +52,7 @@ pub struct Scenario {
 }
 
 /// All scenarios.
-pub fn all() -> &'static [Scenario] {
+pub(crate) fn all() -> &'static [Scenario] {
     &[
         partition::PARTIAL,
         partition::POWER_CUT,
@@ -107,13 +107,13 @@ pub fn all() -> &'static [Scenario] {
 }
 
 /// The scenario of this name.
-pub fn named(name: &str) -> Option<&'static Scenario> {
+pub(crate) fn named(name: &str) -> Option<&'static Scenario> {
     all().iter().find(|scenario| scenario.name == name)
 }
 
 impl Scenario {
     /// The plan of `seed` as the script needs it.
-    pub fn plan(&self, seed: u64) -> Plan {
+    pub(crate) fn plan(&self, seed: u64) -> Plan {
         let mut plan = Plan::general(seed);
         plan.faults.clear();
         // Some scripts need millisecond precision.

@@ -22,24 +22,24 @@ use super::net::peer_name;
 use super::{Host, SimRng};
 
 /// The data directory of every node, on a disk of its own.
-pub const DIRECTORY: &str = "/data";
+pub(crate) const DIRECTORY: &str = "/data";
 
 /// The port for native clients.
-pub const CLIENT_PORT: u16 = 4800;
+pub(crate) const CLIENT_PORT: u16 = 4800;
 const PEER_PORT: u16 = 4801;
 /// Where peers listen after all of them have moved.
 const MOVED_PEER_PORT: u16 = 4811;
 /// Where nodes serve their metrics.
-pub const HTTP_PORT: u16 = 4802;
+pub(crate) const HTTP_PORT: u16 = 4802;
 /// The port for Redis clients.
-pub const RESP_PORT: u16 = 6379;
+pub(crate) const RESP_PORT: u16 = 6379;
 /// The port for clients of Redis Cluster.
-pub const CLUSTER_PORT: u16 = 7000;
+pub(crate) const CLUSTER_PORT: u16 = 7000;
 
 /// The configuration shared by all nodes.
-pub struct Setup {
+pub(crate) struct Setup {
     /// What the seed has decided.
-    pub knobs: Knobs,
+    pub(crate) knobs: Knobs,
     members: BTreeMap<NodeId, Member>,
     drifts: BTreeMap<NodeId, i32>,
     /// Whether nodes start with `MOVED_PEER_PORT`.
@@ -51,51 +51,51 @@ pub struct Setup {
 /// Sizes and times that a seed decides.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate choice")]
-pub struct Knobs {
+pub(crate) struct Knobs {
     /// The simulation step. Packets arrive at the next tick at the earliest; timers within a
     /// machine fire at their own times.
-    pub tick: Duration,
+    pub(crate) tick: Duration,
     /// Count of nodes.
-    pub nodes: u16,
+    pub(crate) nodes: u16,
     /// The lowest node id. Another one than 1 needs `sharded`, as does another `cluster`.
-    pub first_node: u16,
+    pub(crate) first_node: u16,
     /// The id of the cluster.
-    pub cluster: ClusterId,
+    pub(crate) cluster: ClusterId,
     /// Whether peers talk over TLS streams instead of in whole messages.
-    pub wire: bool,
+    pub(crate) wire: bool,
     /// Whether peers are known by names instead of addresses. It needs `wire`.
-    pub peer_names: bool,
+    pub(crate) peer_names: bool,
     /// Whether clients of both protocols have to use TLS and a certificate.
-    pub client_tls: bool,
+    pub(crate) client_tls: bool,
     /// Whether nodes have a cluster-mode port, and certificates for any id. It excludes `client_tls`.
-    pub sharded: bool,
+    pub(crate) sharded: bool,
     /// Raft's timing.
-    pub timing: Timing,
+    pub(crate) timing: Timing,
     /// Sizes of the engine.
-    pub database: DatabaseOptions,
+    pub(crate) database: DatabaseOptions,
     /// Nodes refuse data below this many free bytes; 0 disables the limit.
-    pub disk_free_min: u64,
+    pub(crate) disk_free_min: u64,
     /// How much of the log is kept.
-    pub retention: LogRetention,
+    pub(crate) retention: LogRetention,
     /// The feature versions that the initial binaries support.
-    pub features: KnownFeatures,
+    pub(crate) features: KnownFeatures,
     /// The option `hold_upgrade`.
-    pub holds_upgrade: bool,
+    pub(crate) holds_upgrade: bool,
     /// The option `resp_order`.
-    pub resp_order: RespOrder,
+    pub(crate) resp_order: RespOrder,
     /// The option `resp_outage`.
-    pub resp_outage: RespOutage,
+    pub(crate) resp_outage: RespOutage,
     /// Limits on log entries in flight.
-    pub entries: EntryLimits,
+    pub(crate) entries: EntryLimits,
     /// How fast disks are between faults.
-    pub disk_speed: DiskSpeed,
+    pub(crate) disk_speed: DiskSpeed,
     /// Maximum clock drift in either direction, in parts per million.
-    pub drift_ppm_max: i32,
+    pub(crate) drift_ppm_max: i32,
 }
 
 impl Setup {
     /// A cluster with these knobs.
-    pub fn new(knobs: Knobs, rng: &SimRng) -> Self {
+    pub(crate) fn new(knobs: Knobs, rng: &SimRng) -> Self {
         let nodes: Vec<NodeId> = (knobs.first_node..knobs.first_node + knobs.nodes)
             .map(NodeId::new)
             .collect();
@@ -117,12 +117,12 @@ impl Setup {
     }
 
     /// Gives nodes a new peer port from their next start on, with only the first node as a seed.
-    pub fn move_peers(&self) {
+    pub(crate) fn move_peers(&self) {
         self.moved.store(true, Ordering::Relaxed);
     }
 
     /// Where peers reach `node` now.
-    pub fn peer_address(&self, node: NodeId) -> SocketAddr {
+    pub(crate) fn peer_address(&self, node: NodeId) -> SocketAddr {
         let port = if self.moved.load(Ordering::Relaxed) {
             MOVED_PEER_PORT
         } else {
@@ -132,7 +132,7 @@ impl Setup {
     }
 
     /// The membership record of `node` as a learner.
-    pub fn learner(&self, node: NodeId) -> Member {
+    pub(crate) fn learner(&self, node: NodeId) -> Member {
         Member {
             voter: false,
             ..member(node, self.knobs.peer_names)
@@ -140,7 +140,7 @@ impl Setup {
     }
 
     /// The initial members.
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.members.keys().copied()
     }
 
@@ -224,6 +224,6 @@ fn member(node: NodeId, is_named: bool) -> Member {
 }
 
 /// The socket address of `port` on `node`.
-pub fn address(node: NodeId, port: u16) -> SocketAddr {
+pub(crate) fn address(node: NodeId, port: u16) -> SocketAddr {
     SocketAddr::new(Host::Node(node).address(), port)
 }

@@ -52,7 +52,7 @@ const HELD_PERMILLE: u64 = 200;
 
 /// A kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum ShardRun {
+pub(crate) enum ShardRun {
     /// One to three splits, with faults at their steps, cancels and changes of members.
     Split,
     /// A split that a paused new node holds in its suspension.
@@ -69,7 +69,7 @@ pub enum ShardRun {
 
 impl ShardRun {
     /// The plan of `seed` for this kind of run.
-    pub fn plan(self, seed: u64) -> Plan {
+    pub(crate) fn plan(self, seed: u64) -> Plan {
         let mut plan = Plan::general(seed);
         let has_faults = match self {
             Self::Split | Self::Backups => {

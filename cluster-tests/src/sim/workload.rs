@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use kelp_client::Tls;
 use kelp_workloads::{Addresses, Target};
-pub use kelp_workloads::{Env, EnvParts, Violation, Workload};
+pub(crate) use kelp_workloads::{Env, EnvParts, Violation, Workload};
 pub(super) use kelp_workloads::{general, of_redis_port};
-pub use probe::Unanswered;
+pub(crate) use probe::Unanswered;
 pub(super) use users::NAME as USERS;
 
 use super::setup::{CLIENT_PORT, RESP_PORT, address};
 
 /// Minimum acknowledged operations per virtual minute for a conclusive run.
-pub const ACKNOWLEDGED_PER_MINUTE_MIN: u64 = 500;
+pub(crate) const ACKNOWLEDGED_PER_MINUTE_MIN: u64 = 500;
 
 /// Minimum acknowledged operations in a fault phase; low, since a majority may mostly be down.
-pub fn acknowledged_under_faults_min(time: Duration) -> u64 {
+pub(crate) fn acknowledged_under_faults_min(time: Duration) -> u64 {
     time.as_secs() * 5 / 4
 }
 
@@ -38,12 +38,12 @@ pub(super) fn target(tls: Option<Tls>) -> Target {
 }
 
 /// All workloads, in an order that does not change with their number.
-pub fn all() -> Vec<Arc<dyn Workload>> {
+pub(crate) fn all() -> Vec<Arc<dyn Workload>> {
     [kelp_workloads::all(), vec![Arc::new(users::Users)]].concat()
 }
 
 /// The workload of this name: one of [`all`], or that of the scenario `held-writes`.
-pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
+pub(crate) fn named(name: &str) -> Option<Arc<dyn Workload>> {
     all()
         .into_iter()
         .chain(kelp_workloads::named("redis-holds"))

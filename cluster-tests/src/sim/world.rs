@@ -54,7 +54,7 @@ const STARVED_AFTER: Duration = Duration::from_secs(10);
 const FAULT_BREAK: Duration = Duration::from_secs(3);
 
 /// A running simulation.
-pub struct World {
+pub(crate) struct World {
     pub(super) plan: Plan,
     pub(super) cluster: Cluster,
     /// Those of each shard that has run.
@@ -79,7 +79,7 @@ pub struct World {
 }
 
 /// Runs `script` in a world of `plan`, to its end or to the first failure.
-pub fn run(
+pub(crate) fn run(
     plan: Plan,
     trace: &Trace,
     script: impl FnOnce(&mut World) -> Result<(), Failure>,
@@ -94,7 +94,7 @@ pub fn run(
 
 impl World {
     /// A world before its first tick.
-    pub fn new(mut plan: Plan, trace: Trace) -> Self {
+    pub(crate) fn new(mut plan: Plan, trace: Trace) -> Self {
         panics::watch();
         if plan.faults.contains(&FaultKind::Names) {
             (plan.knobs.wire, plan.knobs.peer_names) = (true, true);
@@ -141,40 +141,40 @@ impl World {
     }
 
     /// All entries that some node of shard 0 has shown as committed.
-    pub fn committed(&self) -> &CommittedLog {
+    pub(crate) fn committed(&self) -> &CommittedLog {
         self.committed_in(FIRST_SHARD)
     }
 
     /// The calls of all clients, and the faults.
-    pub fn history(&self) -> &History {
+    pub(crate) fn history(&self) -> &History {
         self.env.history()
     }
 
     /// How many operations of this kind were acknowledged so far.
-    pub fn acknowledged_of(&self, kind: &str) -> u64 {
+    pub(crate) fn acknowledged_of(&self, kind: &str) -> u64 {
         let counts = self.env.tally().counts();
         counts.by_kind.get(kind).copied().unwrap_or(0)
     }
 
     /// How many operations of clients that know only this node were acknowledged so far.
-    pub fn acknowledged_at(&self, node: NodeId) -> u64 {
+    pub(crate) fn acknowledged_at(&self, node: NodeId) -> u64 {
         let counts = self.env.tally().counts();
         counts.by_node.get(&node).copied().unwrap_or(0)
     }
 
     /// How many operations were refused, or have an unknown outcome, so far.
-    pub fn unacknowledged(&self) -> u64 {
+    pub(crate) fn unacknowledged(&self) -> u64 {
         let counts = self.env.tally().counts();
         counts.failed + counts.unknown
     }
 
     /// How often the run reached `fact`.
-    pub fn count(&self, fact: Fact) -> u64 {
+    pub(crate) fn count(&self, fact: Fact) -> u64 {
         self.finder.facts.count(fact)
     }
 
     /// The machines of all clients so far.
-    pub fn client_hosts(&self) -> Vec<Host> {
+    pub(crate) fn client_hosts(&self) -> Vec<Host> {
         self.env
             .hosts()
             .into_iter()
@@ -183,12 +183,12 @@ impl World {
     }
 
     /// How many operations were acknowledged so far.
-    pub fn acknowledged(&self) -> u64 {
+    pub(crate) fn acknowledged(&self) -> u64 {
         self.env.tally().acknowledged()
     }
 
     /// Starts all nodes and all clients.
-    pub fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         self.cluster.start_all();
         for workload in &self.workloads {
             for client in workload.clients(&self.env.of(&**workload)) {
@@ -224,7 +224,7 @@ impl World {
     ///
     /// # Errors
     /// The first failed check.
-    pub fn finish(&mut self) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self) -> Result<(), Failure> {
         self.note("calm");
         self.heal_all();
         self.pass(self.plan.phases.calm)?;
@@ -315,14 +315,14 @@ impl World {
     }
 
     /// Allows a node that is rebuilt in its own directory to rejoin with the same id.
-    pub fn renewed(&mut self, node: NodeId) {
+    pub(crate) fn renewed(&mut self, node: NodeId) {
         for invariants in self.invariants.values_mut() {
             invariants.renewed(node);
         }
     }
 
     /// Stops all clients after their current operations.
-    pub fn end_clients(&self) {
+    pub(crate) fn end_clients(&self) {
         self.stop.send_replace(true);
     }
 
@@ -330,7 +330,7 @@ impl World {
     ///
     /// # Errors
     /// A panic or a violated invariant.
-    pub fn pass(&mut self, time: Duration) -> Result<(), Failure> {
+    pub(crate) fn pass(&mut self, time: Duration) -> Result<(), Failure> {
         let until = self.cluster.now() + time;
         while self.cluster.now() < until {
             self.tick()?;
@@ -379,7 +379,7 @@ impl World {
     ///
     /// # Errors
     /// A panic or a violated invariant.
-    pub fn pass_until(
+    pub(crate) fn pass_until(
         &mut self,
         deadline: Duration,
         mut done: impl FnMut(&Self) -> bool,
@@ -392,7 +392,7 @@ impl World {
     ///
     /// # Errors
     /// A panic or a violated invariant.
-    pub fn pass_until_some<T>(
+    pub(crate) fn pass_until_some<T>(
         &mut self,
         deadline: Duration,
         mut find: impl FnMut(&Self) -> Option<T>,
@@ -425,7 +425,7 @@ impl World {
     }
 
     /// Notes what the run is about to do.
-    pub fn note(&self, text: &str) {
+    pub(crate) fn note(&self, text: &str) {
         self.cluster.note("world", format_args!("{text}"));
     }
 }

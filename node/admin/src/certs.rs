@@ -62,7 +62,7 @@ pub const AUTHORITY_CERTIFICATE_FILE: &str = "ca.crt";
 pub const AUTHORITY_KEY_FILE: &str = "ca.key";
 
 /// The cluster's other CAs, in the directory of a second CA. Its bundles trust them too.
-pub const PREVIOUS_AUTHORITIES_FILE: &str = "previous.crt";
+pub(crate) const PREVIOUS_AUTHORITIES_FILE: &str = "previous.crt";
 
 /// The CA of one cluster.
 ///

@@ -16,11 +16,8 @@ use kelp_seams::SystemClock;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-/// The environment variable that holds the filter.
-pub const FILTER_VARIABLE: &str = "KELP_LOG";
-
 /// The filter when none is given.
-pub const FILTER_DEFAULT: &str = "info";
+pub(crate) const FILTER_DEFAULT: &str = "info";
 
 /// Applies unless the filter names openraft. It logs every step at INFO, and every unanswered message
 /// at WARN (the links log that once). During shutdown, late requests and unapplied entries are an
@@ -60,7 +57,7 @@ pub enum LogsError {
 }
 
 /// Sends the log lines of the whole process to standard error. An empty `filter` means
-/// [`FILTER_DEFAULT`].
+/// `FILTER_DEFAULT`.
 pub fn init(format: LogFormat, filter: &str) -> Result<(), LogsError> {
     let filter = parse_filter(filter)?;
     let clock = Arc::new(SystemClock::new());

@@ -50,7 +50,7 @@ pub use retention::Retention;
 pub use shard::{is_shard_folder, shard_path};
 pub use store::{Change, Object, Pending, Store};
 pub use target::Target;
-pub use until::{Goal, parse_until};
+pub use until::Goal;
 pub use writer::{Added, NewGeneration, Writer};
 
 /// Decodes any bytes as each kind of object, also with a correct checksum.

@@ -20,7 +20,7 @@ pub enum Goal {
 }
 
 /// Reads a revision, or a time as in RFC 3339.
-pub fn parse_until(text: &str) -> Result<Until, String> {
+pub(crate) fn parse_until(text: &str) -> Result<Until, String> {
     if let Ok(revision) = text.parse() {
         return Ok(Until::Revision(Revision::new(revision)));
     }

@@ -8,4 +8,4 @@ pub(crate) mod saved_logins;
 pub(crate) mod tls_files;
 
 pub(crate) use connection::Context;
-pub use connection::{ClientArgs, OutputFormat};
+pub(crate) use connection::{ClientArgs, OutputFormat};

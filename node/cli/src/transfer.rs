@@ -3,5 +3,5 @@
 pub(crate) mod backup;
 pub(crate) mod export;
 pub(crate) mod import;
-pub mod record;
+pub(crate) mod record;
 pub(crate) mod undo;

@@ -27,7 +27,7 @@ impl Mode {
         assert_eq!(entered, self, "a process runs one shell");
     }
 
-    pub fn is_shell(self) -> bool {
+    pub(crate) fn is_shell(self) -> bool {
         self != Self::Command
     }
 }

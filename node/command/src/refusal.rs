@@ -35,7 +35,7 @@ pub fn is_denial(message: &str) -> bool {
 }
 
 /// Whether the message refuses a login, or a connection without one.
-pub fn is_login_refusal(message: &str) -> bool {
+pub(crate) fn is_login_refusal(message: &str) -> bool {
     message.contains("login refused")
 }
 

@@ -18,7 +18,7 @@ use super::recorder::{Event, History};
 use lines::{Header, Line, LineEvent, MarkName, Trailer};
 
 /// The format version that is written.
-pub const HISTORY_VERSION: u32 = 2;
+pub(crate) const HISTORY_VERSION: u32 = 2;
 
 /// Far above the last read of the longest run.
 const LINE_BYTES_MAX: u64 = 256 << 20;

@@ -28,7 +28,7 @@ mod text;
 mod timeline;
 
 pub use call::{Call, CallId, End, Mark, Moment, NemesisMark, Outcome, ProcessId};
-pub use jsonl::{HISTORY_VERSION, HistoryError, Saved};
+pub use jsonl::{HistoryError, Saved};
 pub use keys::{KeyLimits, KeyVerdict, KeysReport, check_each_key, check_keys};
 pub use log_order::{LogOrderReport, LoggedEntry, check_log_order, check_log_order_of_keys};
 pub use note::Note;

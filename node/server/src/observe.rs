@@ -43,8 +43,8 @@ mod samples;
 pub(crate) mod tests;
 mod traffic;
 
-pub use crate::replica::proposer::metrics::OutboxMetrics;
-pub use crate::security::handshake_refusal::HandshakeRefusal;
+pub(crate) use crate::replica::proposer::metrics::OutboxMetrics;
+pub(crate) use crate::security::handshake_refusal::HandshakeRefusal;
 pub(crate) use access::{AccessMetrics, LoginOutcome, OpenUser, PortKind};
 pub(crate) use activity::Activity;
 pub(crate) use certificate::watch_certificate;
@@ -292,7 +292,7 @@ impl Observer {
     }
 
     /// Sets the expiry time of the node's certificate, for alerts.
-    pub fn set_certificate_expiry(&self, not_after: WallMillis) {
+    pub(crate) fn set_certificate_expiry(&self, not_after: WallMillis) {
         let certificate = &self.inner.certificate;
         certificate.store(not_after.get(), Ordering::Relaxed);
     }

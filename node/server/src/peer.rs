@@ -35,10 +35,7 @@ mod tests;
 pub use book::{PeerBook, PeerHealth, RefusalReason};
 pub use directory::DirectoryBook;
 pub(crate) use directory::emptied_text;
-pub use frame::{
-    FRAME_BYTES_MAX, Frame, FrameError, FrameKind, Hello, Refusal, RefusalCode, Welcome,
-    decode_frame,
-};
+pub use frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, Welcome};
 pub use links::PeerLinks;
 pub use mesh::PeerMesh;
 pub use server::PeerServer;

@@ -16,6 +16,6 @@ mod destination;
 pub mod export;
 pub mod import;
 pub mod record;
-pub mod redis_call;
+mod redis_call;
 mod system;
 pub mod text;

@@ -158,7 +158,7 @@ impl Env {
     }
 
     /// The nodes that must serve once everything is healed, in order.
-    pub fn healthy_nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn healthy_nodes(&self) -> Vec<NodeId> {
         let gone = lock(&self.shared.gone);
         let nodes = self.nodes().iter();
         nodes.filter(|node| !gone.contains(node)).copied().collect()
@@ -428,7 +428,7 @@ impl Env {
     }
 
     /// Where `node` listens for clients of the binary protocol.
-    pub fn client_endpoint(&self, node: NodeId) -> String {
+    pub(crate) fn client_endpoint(&self, node: NodeId) -> String {
         let addresses = self.target().client_port.as_ref();
         addresses.expect("only workloads that the target supports are run")(node)
     }

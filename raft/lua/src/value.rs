@@ -34,13 +34,13 @@ pub enum Value {
 impl Value {
     /// Whether a condition with this value holds.
     #[inline]
-    pub fn is_true(self) -> bool {
+    pub(crate) fn is_true(self) -> bool {
         !matches!(self, Self::Nil | Self::Boolean(false))
     }
 
     /// Whether this is `nil`.
     #[inline]
-    pub fn is_nil(self) -> bool {
+    pub(crate) fn is_nil(self) -> bool {
         matches!(self, Self::Nil)
     }
 

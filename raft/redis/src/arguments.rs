@@ -98,7 +98,7 @@ pub fn timeout(argument: &[u8]) -> Result<Option<Duration>> {
 }
 
 /// The indexes from `start` to `stop` inclusive, where negative ones count from the end.
-pub fn index_range(start: i64, stop: i64, length: u64) -> Range<u64> {
+pub(crate) fn index_range(start: i64, stop: i64, length: u64) -> Range<u64> {
     let start = u64::try_from(start).unwrap_or_else(|_| length.saturating_add_signed(start));
     let end = u64::try_from(stop).map_or_else(
         |_| length.saturating_add_signed(stop + 1),

@@ -96,9 +96,8 @@ pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
 pub use types::hash::has_field_deadlines;
 pub use types::hyperloglog::hyperloglog_registers;
 pub use types::stream::automatic_id;
-pub use types::stream::image::{
-    ConsumerImage, GroupImage, IdempotenceImage, MessageImage, PendingImage, StreamId, StreamImage,
-};
+pub use types::stream::image::{ConsumerImage, MessageImage, PendingImage, StreamId};
+pub(crate) use types::stream::image::{GroupImage, IdempotenceImage, StreamImage};
 
 /// Databases to choose from, as in Redis.
 pub const DATABASE_COUNT: u8 = 16;

@@ -20,7 +20,7 @@ pub const COMMAND_COUNT: usize = 16;
 pub const COMMAND_COUNT_MIN: usize = 3;
 
 /// The words of a command that can name its key and its first member, as in `ZADD key score member`.
-pub const WORD_COUNT: usize = 4;
+pub(crate) const WORD_COUNT: usize = 4;
 
 /// A longer key or name costs more to hash twice than its prefetch saves.
 const NAME_BYTES_MAX: usize = 256;
@@ -46,7 +46,7 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// For the command that starts with `words`, of which there are at most [`WORD_COUNT`].
+    /// For the command that starts with `words`, of which there are at most `WORD_COUNT`.
     pub fn of_command(database: u8, words: &[&'a [u8]]) -> Option<Self> {
         let command = Command::find(words.first()?)?;
         let member = if command.group == Group::SortedSet && command.has(Flag::Write) {

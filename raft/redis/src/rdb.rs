@@ -37,7 +37,8 @@ use crate::table::commands;
 pub use decoder::{Decoder, RdbError, unseal};
 pub use dialect::{Dialect, LONG_STRING_PROPERTY, REVISION_PROPERTY};
 pub use element::Element;
-pub use encoder::{put_length, put_string, seal, seal_as};
+pub(crate) use encoder::put_length;
+pub use encoder::{put_string, seal, seal_as};
 pub use file::{NO_ARRAYS, NO_PATH_HASHES, RdbFile, Section};
 pub use joined::JoinedFile;
 pub use payload::encode_payload;
@@ -53,7 +54,7 @@ pub(crate) use payload::{
 };
 
 /// The opcode before the source of a function library.
-pub const OPCODE_FUNCTION: u8 = 245;
+pub(crate) const OPCODE_FUNCTION: u8 = 245;
 
 commands! {
     Generic:

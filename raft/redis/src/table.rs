@@ -149,7 +149,7 @@ impl Spec {
 
     /// Whether the command or one of its options needs [`crate::RELEASE_0_3_FEATURES`]. The arity
     /// was checked.
-    pub fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
+    pub(crate) fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
         let has_option = self.command().extras.has_option_of_0_3;
         self.is_new_in_0_3() || has_option.is_some_and(|has_option| has_option(arguments))
     }

@@ -27,7 +27,7 @@ pub(crate) use snapshot::{
 };
 
 /// Version of the envelope and of all bodies.
-pub const PEER_MESSAGE_VERSION: u8 = 1;
+pub(crate) const PEER_MESSAGE_VERSION: u8 = 1;
 
 /// Kinds from here on belong to the node, below it to this crate.
 pub const NODE_KIND_FIRST: u8 = 64;

@@ -22,8 +22,10 @@ pub use audit::{AUDIT_RECORDS_MAX, AuditRecord};
 pub use change::{AccessChange, AccessCommand, ChangeError};
 pub use credential::{CREDENTIAL_BYTES, CertificateId, Credential};
 pub use needs::check_operation;
-pub use table::{AccessTable, REMOVED_CERTIFICATES_MAX, USERS_MAX};
-pub use trust::{AUTHORITIES_MAX, Authority, REVOCATIONS_MAX, Revocation, SerialId, Trust};
+pub(crate) use table::REMOVED_CERTIFICATES_MAX;
+pub use table::{AccessTable, USERS_MAX};
+pub(crate) use trust::{AUTHORITIES_MAX, REVOCATIONS_MAX};
+pub use trust::{Authority, Revocation, SerialId, Trust};
 pub use user::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User, UserId};
 
 pub use audit::{AuditCounts, AuditKind};

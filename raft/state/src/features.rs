@@ -116,7 +116,7 @@ pub const ACCESS_FEATURES: u32 = 8;
 pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
 
 /// The feature version that limits the memory of Redis requests in apply.
-pub const HELD_BYTES_FEATURES: u32 = 10;
+pub(crate) const HELD_BYTES_FEATURES: u32 = 10;
 
 /// The feature version that adds pages and segments.
 pub const PAGES_FEATURES: u32 = kelp_redis::PAGES_FEATURES;

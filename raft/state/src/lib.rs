@@ -48,23 +48,23 @@ pub use counts::{
 };
 pub use features::{
     ACCESS_FEATURES, CLOCK_FEATURES, CONFIRM_LEADER, COSTS_FEATURES, DATES, EPOCH_FEATURES,
-    EXACT_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, MIGRATION_FEATURES, OPERATION_FEATURES,
-    OWN_COMMANDS_FEATURES, PAGES_FEATURES, PARTS_FEATURES, RAISED_BASE_MAX, REDIS_FEATURES,
-    RELAY_FEATURES, RELEASE_0_3_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES,
-    UnknownFeatures, command_bytes_max, indexed_head_bytes, sstable_format, value_bytes_max,
+    EXACT_FEATURES, KnownFeatures, MIGRATION_FEATURES, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
+    PAGES_FEATURES, PARTS_FEATURES, RAISED_BASE_MAX, REDIS_FEATURES, RELAY_FEATURES,
+    RELEASE_0_3_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, UnknownFeatures,
+    command_bytes_max, indexed_head_bytes, sstable_format, value_bytes_max,
 };
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,
     CommandOpcode, CommandRef, CommandReply, Commands, Condition, ConditionRef, DatabaseId,
-    Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX, Entry,
-    EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId, KEY_BYTES_MAX, LARGE_COMMAND_BYTES_MAX,
-    LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, LogIndex, MachineClock, Member, NodeId,
-    Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime, ReplyStatus,
-    Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder, SubBatchId,
-    SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
-    TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
+    Deadline, DecodeError, ENTRY_BYTES_MAX, Entry, EntryBuilder, EntryFull, EntryOutcome, Expiry,
+    GroupId, KEY_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
+    LogIndex, MachineClock, Member, NodeId, Operation, OperationError, OperationRef,
+    ParseClusterIdError, ReplicatedTime, ReplyStatus, Revision, SWEEP_KEYS_MAX, SessionId,
+    StampMillis, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
+    TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder, TransactionRef,
+    VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
 };
 pub use payload::{
     BLANK, CodecError, MEMBERSHIP_V1, MEMBERSHIP_V2, MembershipPayload, STRING_BYTES_MAX, is_entry,
@@ -73,7 +73,6 @@ pub use payload::{
 pub use state::{
     AppliedRecord, CachedRecord, CachedRequest, ChainRecord, Epoch, EpochRow, Fetcher, HashPass,
     Limits, MembershipRecord, MetaKey, Misses, NodeProgress, NotCached, Page, PageLimits, Record,
-    RedisView, Scan, ScanRange, ScanStep, ScanSteps, SessionRecord, StateError, StateKey,
-    StateReader, StateView, cluster_ranges, collection_prefix_bytes, encode_newest_node,
-    encode_revision_base,
+    RedisView, Scan, ScanRange, ScanStep, ScanSteps, StateError, StateKey, StateReader, StateView,
+    cluster_ranges, collection_prefix_bytes, encode_newest_node, encode_revision_base,
 };

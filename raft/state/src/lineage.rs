@@ -75,13 +75,6 @@ pub enum Divergence {
     NoEvidence,
 }
 
-impl Relation {
-    /// Whether the lineage may continue or replace what has the position.
-    pub fn is_continued(self) -> bool {
-        matches!(self, Self::Past | Self::Likely)
-    }
-}
-
 impl Lineage {
     /// That of a state of `cluster`. It may read the disk.
     pub fn of(cluster: ClusterId, state: &StateView) -> Result<Self, StateError> {

@@ -20,7 +20,7 @@ pub use command::ShardCommand;
 pub use findings::{Finding, Findings};
 pub use guard::SlotGuard;
 pub use kelp_redis::shard::{Coverage, Served, SharedTable, Target};
-pub use map::{FIRST_SHARD, MapChange, Members, SHARD_COUNT_MAX, SLOT_END, Shard, ShardMap, Split};
+pub use map::{FIRST_SHARD, MapChange, Members, SLOT_END, Shard, ShardMap, Split};
 pub(crate) use operations::{AppliedRule, moved};
 pub use operations::{add_operation, check_served};
 pub use published::PublishCount;

@@ -26,20 +26,20 @@ const HOST: Host = Host::Client(250);
 
 /// Series over time.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Sampled {
+pub(crate) struct Sampled {
     /// Seconds between two samples.
-    pub interval_seconds: u64,
+    pub(crate) interval_seconds: u64,
     /// The sample after which the fault began.
-    pub fault_after: usize,
+    pub(crate) fault_after: usize,
     /// The number of samples.
-    pub count: usize,
+    pub(crate) count: usize,
     /// Each series by its name and labels; a sample is absent while the node did not answer.
-    pub series: BTreeMap<String, Vec<Option<f64>>>,
+    pub(crate) series: BTreeMap<String, Vec<Option<f64>>>,
 }
 
 impl Sampled {
     /// No samples yet, with the given scrape interval.
-    pub fn new(interval: Duration) -> Self {
+    pub(crate) fn new(interval: Duration) -> Self {
         Self {
             interval_seconds: interval.as_secs(),
             ..Self::default()
@@ -47,12 +47,12 @@ impl Sampled {
     }
 
     /// Begins the next sample.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.count += 1;
     }
 
     /// Adds a node's metrics to the newest sample. `None` means that the node is down.
-    pub fn add(&mut self, instance: &str, exposition: Option<&str>) {
+    pub(crate) fn add(&mut self, instance: &str, exposition: Option<&str>) {
         let up = if exposition.is_some() { 1.0 } else { 0.0 };
         self.put(format!("up{{job=\"kelp\",instance=\"{instance}\"}}"), up);
         let metrics = Metrics(exposition.unwrap_or_default().to_owned());
@@ -79,7 +79,7 @@ impl Sampled {
 
     /// All series up to the newest sample.
     #[must_use]
-    pub fn finished(mut self) -> Self {
+    pub(crate) fn finished(mut self) -> Self {
         for values in self.series.values_mut() {
             values.resize(self.count, None);
         }

@@ -19,7 +19,7 @@ pub enum DamageMode {
 
 /// The voters of a cluster and its damaged nodes.
 #[derive(Clone, Debug)]
-pub struct DamageBudget {
+pub(crate) struct DamageBudget {
     mode: DamageMode,
     voters: BTreeSet<NodeId>,
     damaged: BTreeSet<NodeId>,
@@ -27,7 +27,7 @@ pub struct DamageBudget {
 
 impl DamageBudget {
     /// A cluster without damage.
-    pub fn new(mode: DamageMode, voters: impl IntoIterator<Item = NodeId>) -> Self {
+    pub(crate) fn new(mode: DamageMode, voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             mode,
             voters: voters.into_iter().collect(),
@@ -36,24 +36,24 @@ impl DamageBudget {
     }
 
     /// Whether `node` may be damaged now.
-    pub fn allows(&self, node: NodeId) -> bool {
+    pub(crate) fn allows(&self, node: NodeId) -> bool {
         let mut after = self.clone();
         after.record(node);
         self.mode == DamageMode::HaltNotLie || !after.may_halt()
     }
 
     /// Records that `node` has damaged data, or has lost data.
-    pub fn record(&mut self, node: NodeId) {
+    pub(crate) fn record(&mut self, node: NodeId) {
         self.damaged.insert(node);
     }
 
     /// Whether `node` is damaged.
-    pub fn is_damaged(&self, node: NodeId) -> bool {
+    pub(crate) fn is_damaged(&self, node: NodeId) -> bool {
         self.damaged.contains(&node)
     }
 
     /// Whether no majority of the voters is intact. Otherwise the cluster must recover.
-    pub fn may_halt(&self) -> bool {
+    pub(crate) fn may_halt(&self) -> bool {
         self.voters.difference(&self.damaged).count() <= self.voters.len() / 2
     }
 }

@@ -5,56 +5,56 @@ use super::fault::DiskFaultKind;
 
 /// Counts across all boots of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
-pub struct DiskCounters {
+pub(crate) struct DiskCounters {
     /// Reads.
-    pub reads: u64,
+    pub(crate) reads: u64,
     /// Changes of files and names.
-    pub writes: u64,
+    pub(crate) writes: u64,
     /// Bytes written to files.
-    pub written_bytes: u64,
+    pub(crate) written_bytes: u64,
     /// Syncs of files and directories.
-    pub syncs: u64,
+    pub(crate) syncs: u64,
     /// Processes that were killed.
-    pub kills: u64,
+    pub(crate) kills: u64,
     /// Power cuts.
-    pub power_cuts: u64,
+    pub(crate) power_cuts: u64,
     /// Power cuts that lost anything.
-    pub lossy_power_cuts: u64,
+    pub(crate) lossy_power_cuts: u64,
     /// File creations, renames and removals that were lost.
-    pub lost_names: u64,
+    pub(crate) lost_names: u64,
     /// Sectors that were lost.
-    pub lost_sectors: u64,
+    pub(crate) lost_sectors: u64,
     /// Lengths that were lost.
-    pub lost_lengths: u64,
+    pub(crate) lost_lengths: u64,
     /// Writes of which some sectors were kept and some lost.
-    pub torn_writes: u64,
+    pub(crate) torn_writes: u64,
     /// Files that grew by a write whose content was lost.
-    pub empty_growths: u64,
+    pub(crate) empty_growths: u64,
     /// Reads that failed.
-    pub read_errors: u64,
+    pub(crate) read_errors: u64,
     /// Failed writes, excluding `ENOSPC`.
-    pub write_errors: u64,
+    pub(crate) write_errors: u64,
     /// Failed syncs that left the data dirty.
-    pub sync_errors: u64,
+    pub(crate) sync_errors: u64,
     /// Failed syncs that lost the dirty data.
-    pub lost_syncs: u64,
+    pub(crate) lost_syncs: u64,
     /// Operations that failed with `ENOSPC`.
-    pub no_space_errors: u64,
+    pub(crate) no_space_errors: u64,
     /// Stalls.
-    pub stalls: u64,
+    pub(crate) stalls: u64,
     /// Flipped bits.
-    pub bit_flips: u64,
+    pub(crate) bit_flips: u64,
     /// Sectors that were zeroed.
-    pub zeroed_sectors: u64,
+    pub(crate) zeroed_sectors: u64,
     /// Sectors that went back to an earlier content.
-    pub stale_sectors: u64,
+    pub(crate) stale_sectors: u64,
     /// Sectors that were written elsewhere.
-    pub misdirected_sectors: u64,
+    pub(crate) misdirected_sectors: u64,
 }
 
 impl DiskCounters {
     /// Failed operations, excluding `ENOSPC`.
-    pub fn errors(&self) -> u64 {
+    pub(crate) fn errors(&self) -> u64 {
         self.read_errors + self.write_errors + self.sync_errors + self.lost_syncs
     }
 

@@ -25,7 +25,7 @@ pub enum Damage {
 
 /// The type of a database file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FileClass {
+pub(crate) enum FileClass {
     /// The write-ahead log: entries and votes.
     Wal,
     /// Sorted tables: flushed state.
@@ -40,7 +40,7 @@ pub enum FileClass {
 
 impl FileClass {
     /// The class of a file by its name.
-    pub fn of(path: &Path) -> Self {
+    pub(crate) fn of(path: &Path) -> Self {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if name.ends_with(".wal") {
             Self::Wal
@@ -58,7 +58,7 @@ impl FileClass {
 
 /// The files that may be corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DamageTarget {
+pub(crate) enum DamageTarget {
     /// Those of one class.
     Class(FileClass),
     /// Log files where damage cannot look like a torn tail: all but the two newest, which are the
@@ -68,22 +68,23 @@ pub enum DamageTarget {
     /// they were synced. The damage is always a bit flip.
     LastEntries,
     /// All of them.
+    #[cfg(test)]
     Any,
 }
 
 /// Damage that was done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DamageDone {
+pub(crate) struct DamageDone {
     /// The kind of corruption.
-    pub damage: Damage,
+    pub(crate) damage: Damage,
     /// The file.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The first byte that may be bad.
-    pub offset: u64,
+    pub(crate) offset: u64,
     /// The length of the affected range.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// The file and offset where a misdirected sector should have been written.
-    pub missing_at: Option<(PathBuf, u64)>,
+    pub(crate) missing_at: Option<(PathBuf, u64)>,
 }
 
 impl fmt::Display for DamageDone {
@@ -108,6 +109,7 @@ impl fmt::Display for DamageDone {
 impl DamageTarget {
     fn covers(self, path: &Path) -> bool {
         match self {
+            #[cfg(test)]
             Self::Any => true,
             Self::Class(class) => FileClass::of(path) == class,
             Self::ClosedLog | Self::LastEntries => FileClass::of(path) == FileClass::Wal,

@@ -9,7 +9,7 @@ pub(super) const ENOSPC: i32 = 28;
 
 /// The kind of operation that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskFaultKind {
+pub(crate) enum DiskFaultKind {
     /// Reads of a file fail with EIO.
     Read,
     /// Writes to a file, and changes of its length or name, fail with EIO.
@@ -22,7 +22,7 @@ pub enum DiskFaultKind {
 
 /// How long a fault lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lasts {
+pub(crate) enum Lasts {
     /// For one operation.
     Once,
     /// Until [`heal`](super::SimDisk::heal).
@@ -31,20 +31,20 @@ pub enum Lasts {
 
 /// A scheduled I/O error.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskFault {
+pub(crate) struct DiskFault {
     /// The kind of operation that fails.
-    pub kind: DiskFaultKind,
+    pub(crate) kind: DiskFaultKind,
     /// The name of the file or directory, in which one `*` stands for any text.
-    pub files: String,
+    pub(crate) files: String,
     /// The number of matching operations that succeed first.
-    pub skip: u64,
+    pub(crate) skip: u64,
     /// How long it lasts.
-    pub lasts: Lasts,
+    pub(crate) lasts: Lasts,
 }
 
 impl DiskFault {
     /// A fault at the next operation on any of `files`.
-    pub fn once(kind: DiskFaultKind, files: &str) -> Self {
+    pub(crate) fn once(kind: DiskFaultKind, files: &str) -> Self {
         Self {
             kind,
             files: files.to_owned(),
@@ -54,7 +54,7 @@ impl DiskFault {
     }
 
     /// A fault at each operation on any of `files` from now on.
-    pub fn sticky(kind: DiskFaultKind, files: &str) -> Self {
+    pub(crate) fn sticky(kind: DiskFaultKind, files: &str) -> Self {
         Self {
             lasts: Lasts::Sticky,
             ..Self::once(kind, files)

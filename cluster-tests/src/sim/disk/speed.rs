@@ -25,7 +25,7 @@ pub struct DiskSpeed {
 
 impl DiskSpeed {
     /// Operations take no time.
-    pub const INSTANT: Self = Self {
+    pub(crate) const INSTANT: Self = Self {
         read: (Duration::ZERO, Duration::ZERO),
         read_misses_permille: 0,
         write: (Duration::ZERO, Duration::ZERO),
@@ -34,7 +34,7 @@ impl DiskSpeed {
     };
 
     /// A solid-state disk of a data centre.
-    pub const FAST: Self = Self {
+    pub(crate) const FAST: Self = Self {
         read: (Duration::from_micros(60), Duration::from_micros(200)),
         read_misses_permille: 20,
         write: (Duration::from_micros(1), Duration::from_micros(10)),
@@ -54,7 +54,7 @@ impl DiskSpeed {
 
 /// The simulated time of some operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IoTime {
+pub(crate) enum IoTime {
     /// They have ended after this time, counted from now.
     Took(Duration),
     /// They end once the disk is no longer stalled, see [`SimDisk::on_unstall`].
@@ -74,7 +74,7 @@ pub enum IoTime {
 /// ```
 #[must_use = "what is synced counts only after the batch was finished"]
 #[derive(Debug)]
-pub struct IoBatch {
+pub(crate) struct IoBatch {
     disk: SimDisk,
     ended: Option<BatchEnd>,
 }
@@ -85,7 +85,7 @@ impl IoBatch {
     }
 
     /// Closes the batch to further operations and returns its remaining time.
-    pub fn time(&mut self) -> IoTime {
+    pub(crate) fn time(&mut self) -> IoTime {
         let now = self.disk.now();
         let disk = &self.disk;
         let ended = *self.ended.get_or_insert_with(|| disk.end_batch(now));
@@ -100,7 +100,7 @@ impl IoBatch {
     }
 
     /// The time has passed: what was synced is durable.
-    pub fn finish(mut self) {
+    pub(crate) fn finish(mut self) {
         let _ = self.time();
         if let Some(ended) = self.ended {
             self.disk.finish_changes(ended.position);
@@ -111,7 +111,7 @@ impl IoBatch {
     /// on the clock of the runtime that polls it. Never ends on a disk whose process died.
     ///
     /// [finishes]: Self::finish
-    pub async fn wait(mut self) {
+    pub(crate) async fn wait(mut self) {
         let mut slept = false;
         loop {
             match self.time() {

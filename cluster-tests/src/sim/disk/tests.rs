@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use kelp_seams::ManualClock;
 use kelp_storage::seams::{Vfs, VfsFile};
 
+use super::speed::IoTime;
 use super::*;
 
 mod damage;

@@ -5,9 +5,10 @@ use kelp_state::NodeId;
 use kelp_storage::seams::Vfs;
 
 use super::*;
+use crate::sim::Trace;
 use crate::sim::clock::WorldClock;
 use crate::sim::disk::DiskSpeed;
-use crate::sim::{Machine, Trace};
+use crate::sim::machine::Machine;
 
 /// A sync always takes this long.
 const SYNC: Duration = Duration::from_millis(30);

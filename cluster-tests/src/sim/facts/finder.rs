@@ -15,17 +15,17 @@ const TRANSFER_PAUSE_NANOS: u64 = 500_000_000;
 
 /// One observation of a node.
 #[derive(Clone, Copy, Debug)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// The node.
-    pub node: NodeId,
+    pub(crate) node: NodeId,
     /// Its process run.
-    pub incarnation: u64,
+    pub(crate) incarnation: u64,
     /// Its replica.
-    pub replica: Inspection,
+    pub(crate) replica: Inspection,
     /// The replica's background work.
-    pub work: InspectedWork,
+    pub(crate) work: InspectedWork,
     /// Writes that power cuts have torn on its disk so far.
-    pub torn_writes: u64,
+    pub(crate) torn_writes: u64,
 }
 
 impl Sample {
@@ -65,9 +65,9 @@ struct Known {
 
 /// Watches one run.
 #[derive(Debug, Default)]
-pub struct Finder {
+pub(crate) struct Finder {
     /// The facts so far.
-    pub facts: Facts,
+    pub(crate) facts: Facts,
     nodes: BTreeMap<NodeId, Known>,
     led: Option<EntryTerm>,
     all_down: bool,
@@ -82,7 +82,7 @@ pub struct Finder {
 
 impl Finder {
     /// Inspects all running replicas. `is_cut` is true if any network link is cut.
-    pub fn observe(&mut self, now: Monotonic, is_cut: bool, samples: &[Sample]) {
+    pub(crate) fn observe(&mut self, now: Monotonic, is_cut: bool, samples: &[Sample]) {
         self.note_deaths(now, samples);
         for sample in samples {
             self.note_leader(now, sample);
@@ -98,7 +98,7 @@ impl Finder {
     }
 
     /// Inspects the entries committed since the last call.
-    pub fn follow(&mut self, committed: &CommittedLog) {
+    pub(crate) fn follow(&mut self, committed: &CommittedLog) {
         while let Some(entry) = committed.get(LogIndex::new(self.committed_seen)) {
             self.committed_seen += 1;
             self.note_entry(entry);

@@ -7,7 +7,7 @@ use super::Invariants;
 impl Invariants {
     /// A checker for a child, whose log continues this one after the entry `suspend`.
     #[must_use]
-    pub fn child(&self, suspend: LogIndex) -> Self {
+    pub(crate) fn child(&self, suspend: LogIndex) -> Self {
         let mut child = Self::new(self.trace.clone());
         let entries = self.committed.iter();
         for entry in entries.take_while(|entry| entry.position.index <= suspend) {

@@ -27,15 +27,15 @@ const GRACE: Duration = Duration::from_secs(15);
 
 /// A reading of the replicated clock of a process.
 #[derive(Clone, Copy, Debug)]
-pub struct ShownClock {
+pub(crate) struct ShownClock {
     /// The node.
-    pub node: NodeId,
+    pub(crate) node: NodeId,
     /// The number of its process run.
-    pub incarnation: u64,
+    pub(crate) incarnation: u64,
     /// The boot id of its machine.
-    pub machine: Option<MachineBoot>,
+    pub(crate) machine: Option<MachineBoot>,
     /// The time; `None` while the node does not know it.
-    pub clock: Option<StampMillis>,
+    pub(crate) clock: Option<StampMillis>,
 }
 
 /// By how much a replicated clock was ahead of the true time, and when.

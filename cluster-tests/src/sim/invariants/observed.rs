@@ -5,7 +5,7 @@ use kelp_state::LogIndex;
 use kelp_storage::raft::LogPosition;
 
 /// An inspectable replica. Errors are strings, because no caller distinguishes them.
-pub trait Observed {
+pub(crate) trait Observed {
     /// The replica as it is now.
     fn inspect(&self) -> Inspection;
 

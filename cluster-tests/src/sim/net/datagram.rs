@@ -26,7 +26,7 @@ pub(super) const OVERTAKEN: Duration = Duration::from_millis(200);
 
 /// A fault that affects all datagrams and no other traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DatagramFault {
+pub(crate) enum DatagramFault {
     /// Only the normal network conditions apply.
     #[default]
     None,

@@ -23,7 +23,7 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How lookups are answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NameService {
+pub(crate) enum NameService {
     /// At once.
     #[default]
     Working,
@@ -58,7 +58,7 @@ impl Names {
 }
 
 /// The host name of a node's peer port.
-pub fn peer_name(node: NodeId) -> String {
+pub(crate) fn peer_name(node: NodeId) -> String {
     format!("{PREFIX}{node}")
 }
 
@@ -69,17 +69,17 @@ pub(super) fn node_named(name: &str) -> Option<u8> {
 
 impl Network {
     /// Gives all nodes other addresses. Open connections stay, and the names do not follow yet.
-    pub fn move_nodes(&self) {
+    pub(crate) fn move_nodes(&self) {
         self.change_names(|names| names.moves = names.moves.wrapping_add(1));
     }
 
     /// Sets how further lookups are answered.
-    pub fn set_name_service(&self, service: NameService) {
+    pub(crate) fn set_name_service(&self, service: NameService) {
         self.change_names(|names| names.service = service);
     }
 
     /// From now on lookups return the current addresses at once.
-    pub fn heal_names(&self) {
+    pub(crate) fn heal_names(&self) {
         if self.has_name_fault() {
             self.change_names(|names| {
                 names.service = NameService::Working;
@@ -89,7 +89,7 @@ impl Network {
     }
 
     /// Whether lookups are wrong, slow or fail.
-    pub fn has_name_fault(&self) -> bool {
+    pub(crate) fn has_name_fault(&self) -> bool {
         let names = self.names();
         names.service != NameService::Working || names.followed != names.moves
     }

@@ -47,7 +47,7 @@ impl Default for NetProfile {
 
 /// How a route is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Cut {
+pub(crate) enum Cut {
     /// Packets are dropped silently.
     Silent,
     /// Connections between the two break and dials are refused, at once.
@@ -58,7 +58,7 @@ pub enum Cut {
 
 /// How the process of a machine ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Death {
+pub(crate) enum Death {
     /// Only the process died. The OS closes its connections.
     Process,
     /// The machine lost power and does not respond.

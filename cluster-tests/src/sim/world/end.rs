@@ -26,7 +26,7 @@ impl World {
     ///
     /// # Errors
     /// [`Failure::Unsettled`], a panic or a violated invariant.
-    pub fn settle(&mut self) -> Result<(), Failure> {
+    pub(crate) fn settle(&mut self) -> Result<(), Failure> {
         self.note("settle");
         self.heal_all();
         let settled = self.pass_until_caught_up(SETTLE_DEADLINE, |world| {

@@ -10,7 +10,7 @@ use crate::sim::invariants::CommittedEntry;
 
 impl World {
     /// The committed log of a shard, as the checker of histories reads it.
-    pub fn log_of(&self, shard: GroupId) -> Vec<LoggedEntry> {
+    pub(crate) fn log_of(&self, shard: GroupId) -> Vec<LoggedEntry> {
         self.committed_in(shard).iter().map(entry).collect()
     }
 }

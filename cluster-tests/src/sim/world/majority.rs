@@ -137,7 +137,11 @@ impl World {
     ///
     /// # Errors
     /// [`Failure::Stuck`], a panic or a violated invariant.
-    pub fn demand_progress(&mut self, core: &[NodeId], deadline: Duration) -> Result<(), Failure> {
+    pub(crate) fn demand_progress(
+        &mut self,
+        core: &[NodeId],
+        deadline: Duration,
+    ) -> Result<(), Failure> {
         let before = self.acknowledged();
         if self.pass_until(deadline, |world| world.acknowledged() > before)? {
             return Ok(());

@@ -11,7 +11,7 @@ use crate::sim::report::Report;
 
 impl World {
     /// The statistics of the run so far.
-    pub fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> Report {
         let trace = self.cluster.trace();
         let counts = self.env.tally().counts();
         let faults = self.nemeses.iter();

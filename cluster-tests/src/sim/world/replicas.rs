@@ -9,12 +9,12 @@ use crate::sim::invariants::{CommittedLog, Process};
 
 impl World {
     /// The committed entries of a shard that has run. Those of its ancestors come first.
-    pub fn committed_in(&self, shard: GroupId) -> &CommittedLog {
+    pub(crate) fn committed_in(&self, shard: GroupId) -> &CommittedLog {
         self.invariants[&shard].committed()
     }
 
     /// Ends the checks of Raft in `shard`, before a recovery breaks its rules.
-    pub fn stop_checking(&mut self, shard: GroupId) {
+    pub(crate) fn stop_checking(&mut self, shard: GroupId) {
         self.unchecked = Some(shard);
     }
 

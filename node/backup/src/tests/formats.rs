@@ -10,7 +10,8 @@ use proptest::prelude::*;
 use crate::admission::check_relation;
 use crate::note::Note;
 use crate::segment::{self, Segment, SegmentName};
-use crate::{Generation, GenerationName, Goal, History, RepositoryError, Target, parse_until};
+use crate::until::parse_until;
+use crate::{Generation, GenerationName, Goal, History, RepositoryError, Target};
 
 /// Returns the stored bytes. `KELP_UPDATE_GOLDEN` first stores `encoded`.
 pub(super) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {

@@ -32,7 +32,7 @@ const STALE_DEFAULT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, Args)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help texts")]
 #[command(next_help_heading = "Connection")]
-pub struct ClientArgs {
+pub(crate) struct ClientArgs {
     /// Nodes to use, any of the cluster: HOST:PORT,HOST:PORT [default: 127.0.0.1:4800] [env:
     /// KELP_ENDPOINTS]
     #[arg(long, value_name = "ADDRS")]
@@ -73,7 +73,7 @@ pub struct ClientArgs {
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum OutputFormat {
+pub(crate) enum OutputFormat {
     /// Human-readable text
     #[default]
     Table,

@@ -10,40 +10,40 @@ use super::layout::Layout;
 use super::ports::{NodePorts, address};
 
 /// The name of the file in the directory of a development cluster.
-pub const CLUSTER_FILE: &str = "cluster.json";
+pub(crate) const CLUSTER_FILE: &str = "cluster.json";
 /// Far above the file size of the largest cluster.
 const CLUSTER_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The whole file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterFile {
+pub(crate) struct ClusterFile {
     /// 32 hexadecimal digits.
-    pub cluster_id: String,
+    pub(crate) cluster_id: String,
     /// In the order of their ids.
-    pub nodes: Vec<ClusterNode>,
+    pub(crate) nodes: Vec<ClusterNode>,
 }
 
 /// One node; addresses are `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterNode {
+pub(crate) struct ClusterNode {
     /// The node id, from 1.
-    pub id: u16,
+    pub(crate) id: u16,
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// Its process id; null while it is down.
-    pub pid: Option<u32>,
+    pub(crate) pid: Option<u32>,
     /// The port of the binary protocol.
-    pub client: String,
+    pub(crate) client: String,
     /// The Redis port; null in files of clusters that were made before there was one.
-    pub resp: Option<String>,
+    pub(crate) resp: Option<String>,
     /// The port for other nodes.
-    pub peer: String,
+    pub(crate) peer: String,
     /// The port of metrics and health.
-    pub http: String,
+    pub(crate) http: String,
     /// Its data directory.
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Its log file.
-    pub log: PathBuf,
+    pub(crate) log: PathBuf,
 }
 
 impl ClusterNode {
@@ -77,7 +77,7 @@ impl ClusterFile {
     ///
     /// # Errors
     /// `InvalidData` when the file is there and is not a cluster file.
-    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
+    pub(crate) fn read(directory: &Path) -> io::Result<Option<Self>> {
         let bytes = match files::read(&directory.join(CLUSTER_FILE), CLUSTER_FILE_BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other?,
@@ -86,7 +86,7 @@ impl ClusterFile {
     }
 
     /// Atomically replaces the cluster file in `directory`.
-    pub fn write(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
         self.write_with_console(directory, None)
     }
 
@@ -110,7 +110,7 @@ impl ClusterFile {
     }
 
     /// The client addresses, separated by commas, as `--endpoints` takes them.
-    pub fn endpoints(&self) -> String {
+    pub(crate) fn endpoints(&self) -> String {
         let addresses: Vec<&str> = self.nodes.iter().map(|node| node.client.as_str()).collect();
         addresses.join(",")
     }

@@ -34,15 +34,10 @@ const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
 /// Far longer than a node takes to open its ports, or an election.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
-/// Adds a node to the cluster in `directory` and starts it. It becomes a voter once caught up.
+/// Adds a node to a shard of the cluster in `directory` and starts it. It becomes a voter once caught up.
 ///
 /// # Errors
 /// `Unavailable` without a supervisor or a leader; `Refused` if the cluster rejects the change.
-pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
-    add_to_shard(directory, ShardChoice { shard: Some(0) }).await
-}
-
-/// Like [`add_node`], which adds to shard 0.
 pub(super) async fn add_to_shard(
     directory: &Path,
     choice: ShardChoice,

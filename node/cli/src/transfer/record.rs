@@ -5,7 +5,7 @@ use kelp_transfer::record::Format;
 
 /// How records are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum RecordFormat {
+pub(crate) enum RecordFormat {
     /// KEY TAB VALUE, with \t \n \r \\ \xHH escapes
     Tsv,
     /// {"key":"..","value":".."}, with {"b64":".."} for bytes that are not UTF-8

@@ -78,35 +78,28 @@ impl Processes for Proc {
 
 /// Fields of `/proc/PID/stat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stat {
+pub(crate) struct Stat {
     /// Such as `R` for running and `Z` for a process that has ended.
-    pub state: char,
-    pub user_time: Duration,
-    pub system_time: Duration,
-    pub thread_count: u64,
+    pub(crate) state: char,
+    pub(crate) thread_count: u64,
     /// When the process started, in ticks since the boot.
-    pub start_ticks: u64,
-    pub virtual_bytes: u64,
+    pub(crate) start_ticks: u64,
+    pub(crate) virtual_bytes: u64,
 }
 
 impl Stat {
     /// That of this process, unless there is no `/proc`.
-    pub fn own() -> Option<Self> {
+    pub(crate) fn own() -> Option<Self> {
         Self::parse(&page("/proc/self/stat").ok()?)
     }
 
     /// That of the process `pid`; `None` if its page is incomplete, as while it ends.
-    pub fn of(pid: u32) -> io::Result<Option<Self>> {
+    pub(crate) fn of(pid: u32) -> io::Result<Option<Self>> {
         Ok(Self::parse(&page(&format!("/proc/{pid}/stat"))?))
     }
 
-    /// The time that the process has run, in user mode and in the kernel.
-    pub fn cpu_time(&self) -> Duration {
-        self.user_time + self.system_time
-    }
-
     /// When the process started, in seconds since the Unix epoch.
-    pub fn start_seconds(&self) -> Option<u64> {
+    pub(crate) fn start_seconds(&self) -> Option<u64> {
         let boot = number_after(&page("/proc/stat").ok()?, "btime ")?;
         Some(boot + ticks(self.start_ticks).as_secs())
     }
@@ -118,8 +111,6 @@ impl Stat {
         let number = |field: usize| fields.get(field - 3)?.parse().ok();
         Some(Self {
             state: fields.first()?.chars().next()?,
-            user_time: ticks(number(14)?),
-            system_time: ticks(number(15)?),
             thread_count: number(20)?,
             start_ticks: number(22)?,
             virtual_bytes: number(23)?,
@@ -191,8 +182,6 @@ mod tests {
         let line = "17 (a) R (b) S 1 17 17 0 -1 4194560 1 2 3 4 1205 3 7 8 20 0 9 0 98765 4096 10";
         let expected = Stat {
             state: 'S',
-            user_time: Duration::from_millis(12_050),
-            system_time: Duration::from_millis(30),
             thread_count: 9,
             start_ticks: 98_765,
             virtual_bytes: 4_096,

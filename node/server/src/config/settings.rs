@@ -264,7 +264,7 @@ impl NodeSettings {
     }
 
     /// Whether this node listens on the addresses of `member`.
-    pub fn listens_as(&self, member: &MemberSettings) -> bool {
+    pub(crate) fn listens_as(&self, member: &MemberSettings) -> bool {
         member
             .differences(self.client, self.peer, self.http)
             .is_empty()

@@ -1,11 +1,11 @@
 //! Every metric of a node: name, help text, kind and labels.
 //!
 //! Names are `kelp_<part>_<noun>_<unit>[_total]` in base units. Labels come from closed sets, or
-//! are node ids, of which at most [`PEERS_MAX`] are exported. Dashboards and alert rules rely on
+//! are node ids, of which at most `PEERS_MAX` are exported. Dashboards and alert rules rely on
 //! these names; changing one is a change for every operator.
 
 /// Peers that are exported with their id. The largest groups in use have a dozen members.
-pub const PEERS_MAX: usize = 64;
+pub(crate) const PEERS_MAX: usize = 64;
 
 /// The Prometheus metric type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use kelp_state::{Boot, ClusterId, DatabaseId, NodeId};
 
 /// Largest value of a frame's length field that every peer takes. The largest request is a log entry of one command (9
 /// MiB) or a WAL-sized batch of entries (16 MiB); one more MiB covers envelopes.
-pub const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
+pub(crate) const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
 
 /// The same limit for requests. Only those with a command of feature version 12 need it, so an older
 /// peer gets none.
@@ -79,13 +79,13 @@ impl FrameKind {
 
 /// One frame as read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// The frame type.
-    pub kind: FrameKind,
+    pub(crate) kind: FrameKind,
     /// Matches replies to requests and pongs to pings; 0 in greetings.
-    pub id: u64,
+    pub(crate) id: u64,
     /// The bytes after the header.
-    pub payload: Bytes,
+    pub(crate) payload: Bytes,
 }
 
 /// Why bytes from a peer are not a frame. Every one of these closes the connection.
@@ -131,7 +131,10 @@ pub enum FrameError {
 /// Takes one whole frame off the front of `input`, or `None` when more bytes are needed.
 ///
 /// `length_max` bounds the length field. Nothing is allocated; the payload shares the buffer.
-pub fn decode_frame(input: &mut BytesMut, length_max: usize) -> Result<Option<Frame>, FrameError> {
+pub(crate) fn decode_frame(
+    input: &mut BytesMut,
+    length_max: usize,
+) -> Result<Option<Frame>, FrameError> {
     let Some(length) = peek_length(input, length_max)? else {
         return Ok(None);
     };

@@ -149,7 +149,7 @@ impl PeerLinks {
     }
 
     /// Closes the connections to a removed peer, fails its open calls and drops its record.
-    pub fn remove_peer(&self, peer: NodeId) {
+    pub(crate) fn remove_peer(&self, peer: NodeId) {
         let links = self.inner.links.write();
         let mut links = links.unwrap_or_else(PoisonError::into_inner);
         links.retain(|(node, _), running| {
@@ -172,12 +172,12 @@ impl PeerLinks {
     }
 
     /// Whether a peer rejected this node because its data directory changed.
-    pub fn is_disowned(&self) -> bool {
+    pub(crate) fn is_disowned(&self) -> bool {
         *self.inner.context.disowned.borrow()
     }
 
     /// Resolves when [`PeerLinks::is_disowned`] holds.
-    pub async fn disowned(&self) {
+    pub(crate) async fn disowned(&self) {
         let mut disowned = self.inner.context.disowned.subscribe();
         // The sender lives as long as these links.
         drop(disowned.wait_for(|disowned| *disowned).await);

@@ -2,7 +2,7 @@
 
 /// The reason why a client connection was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HandshakeRefusal {
+pub(crate) enum HandshakeRefusal {
     /// The client connection limit is reached.
     Full,
     /// Too many connections have not said hello yet.
@@ -23,7 +23,7 @@ pub enum HandshakeRefusal {
 
 impl HandshakeRefusal {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Full,
         Self::Crowded,
         Self::Plaintext,
@@ -35,7 +35,7 @@ impl HandshakeRefusal {
     ];
 
     /// The reason as a label.
-    pub fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Full => "full",
             Self::Crowded => "crowded",

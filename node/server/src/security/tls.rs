@@ -51,11 +51,12 @@ pub use own::node_tls;
 pub use own::{OwnTls, bundle_tls};
 pub use peer::PeerTls;
 pub use port::{Accepted, ClientAuth, PortStream, PortTls};
-pub use refused::RefusedClient;
+pub(crate) use refused::RefusedClient;
 pub use reload::CertificateFiles;
 pub(crate) use reload::{FileTexts, Upkeep};
 pub(crate) use snapshot::{Decisions, Snapshot};
-pub use sniff::{FirstByte, Sniffed, sniff};
+pub use sniff::Sniffed;
+pub(crate) use sniff::{FirstByte, sniff};
 
 use contents::Contents;
 use expiring_clients::ExpiringClients;

@@ -31,7 +31,8 @@ use super::progress::counted;
 use crate::redis_call::{call, items};
 use records::Records;
 use sink::Copier;
-pub use tally::{Action, Counts, Summary, Tally};
+pub(crate) use tally::Action;
+pub use tally::{Counts, Summary, Tally};
 
 /// What happens to the keys.
 #[derive(Clone, Copy, Debug)]

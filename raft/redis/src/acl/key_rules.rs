@@ -13,7 +13,7 @@ use super::{KeyAccess, KeyPattern, KeyRule, RuleError};
 pub const KEY_RULES_MAX: usize = 256;
 
 /// The most of them that are glob patterns. Each can take a step for each byte of a key.
-pub const GLOB_RULES_MAX: usize = 64;
+pub(crate) const GLOB_RULES_MAX: usize = 64;
 
 /// The keys from the first up to the second, which is excluded.
 type KeyRange = (Bytes, Option<Bytes>);

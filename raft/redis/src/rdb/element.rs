@@ -71,7 +71,7 @@ impl Element {
     }
 
     /// Whether it is a part of what a stream keeps for IDMP.
-    pub fn is_of_idempotence(&self) -> bool {
+    pub(crate) fn is_of_idempotence(&self) -> bool {
         matches!(self, Self::Idempotence { .. } | Self::Message(_))
     }
 

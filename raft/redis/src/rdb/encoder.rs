@@ -9,7 +9,7 @@ use crate::number::parse_integer;
 const VERSION: u16 = 11;
 
 /// Appends a length or another unsigned number.
-pub fn put_length(out: &mut Vec<u8>, length: u64) {
+pub(crate) fn put_length(out: &mut Vec<u8>, length: u64) {
     match length {
         0..0x40 => out.put_uint(length, 1),
         0x40..0x4000 => out.put_uint(0x4000 | length, 2),

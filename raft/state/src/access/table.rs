@@ -9,7 +9,7 @@ use super::{CertificateId, Credential, Trust, User, UserId};
 pub const USERS_MAX: usize = 10_000;
 
 /// The most removed certificate names that are remembered. Their rows then have 110 KB.
-pub const REMOVED_CERTIFICATES_MAX: usize = 10_000;
+pub(crate) const REMOVED_CERTIFICATES_MAX: usize = 10_000;
 
 /// The access state without the audit records. The default is that of a new cluster: open.
 ///

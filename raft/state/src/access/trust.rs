@@ -6,10 +6,10 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The most CAs that were ever trusted or distrusted: a replacement each year for decades.
-pub const AUTHORITIES_MAX: usize = 64;
+pub(crate) const AUTHORITIES_MAX: usize = 64;
 
 /// The most revoked certificates that have not expired. Each change copies the list in memory.
-pub const REVOCATIONS_MAX: usize = 10_000;
+pub(crate) const REVOCATIONS_MAX: usize = 10_000;
 
 /// The CAs and revocations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

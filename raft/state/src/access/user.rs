@@ -36,7 +36,7 @@ impl UserId {
     pub(crate) const NODES: Self = Self(u32::MAX);
 
     /// Whether the user exists in every cluster.
-    pub fn is_built_in(self) -> bool {
+    pub(crate) fn is_built_in(self) -> bool {
         self <= Self::LEGACY
     }
 }

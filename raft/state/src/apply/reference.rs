@@ -174,7 +174,8 @@ impl ReferenceModel {
     }
 
     /// What commands have added to the revisions of the next entry.
-    pub fn raised_base(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn raised_base(&self) -> u64 {
         self.raised_base
     }
 

@@ -106,9 +106,6 @@ opcodes! {
 }
 
 impl CommandOpcode {
-    /// The first name of [`ACCESS`](Self::ACCESS).
-    pub const SET_USER: Self = Self::ACCESS;
-
     /// Wraps a raw opcode, known or not.
     pub const fn new(number: u8) -> Self {
         Self(number)

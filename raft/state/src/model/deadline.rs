@@ -59,7 +59,7 @@ impl ReplicatedTime {
     }
 
     /// Now, on the scale of `deadline`.
-    pub const fn on_scale_of(self, deadline: Deadline) -> Deadline {
+    pub(crate) const fn on_scale_of(self, deadline: Deadline) -> Deadline {
         deadline.with_millis(match deadline {
             Deadline::Clock(_) => self.clock.get(),
             Deadline::Date(_) => self.unix_millis(),

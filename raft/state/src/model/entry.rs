@@ -26,7 +26,7 @@ const _: () = assert!(
 /// One entry of the log.
 ///
 /// Invariants, which decoding checks:
-/// - At most [`ENTRY_COMMANDS_MAX`] commands in total.
+/// - At most `ENTRY_COMMANDS_MAX` commands in total.
 ///   Test: `entry_with_more_commands_than_positions_is_refused`.
 ///   Test: `entry_is_full_at_its_last_position`.
 /// - At most [`LARGE_ENTRY_BYTES_MAX`] bytes when encoded.

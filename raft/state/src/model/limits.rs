@@ -24,10 +24,10 @@ pub const LARGE_ENTRY_BYTES_MAX: usize = LARGE_COMMAND_BYTES_MAX + (64 << 10);
 
 /// Size at which a batch of commands stops growing: large enough that one fsync is shared by
 /// thousands of commands, small enough that an entry is sent and applied within a few milliseconds.
-pub const ENTRY_BYTES_TARGET: usize = 1 << 20;
+pub(crate) const ENTRY_BYTES_TARGET: usize = 1 << 20;
 
 /// Most commands in one entry: the position of a command is the low 16 bits of its revision.
-pub const ENTRY_COMMANDS_MAX: usize = 1 << 16;
+pub(crate) const ENTRY_COMMANDS_MAX: usize = 1 << 16;
 
 /// Most keys per range delete: a few milliseconds of work, so later commands are not held up.
 pub(crate) const DELETE_RANGE_KEYS_MAX: usize = 10_000;

@@ -36,7 +36,7 @@ pub struct SubBatchId {
 /// - `command_count` is the number of commands in `commands`, which
 ///   [`check_commands`](Self::check_commands) checks.
 ///   Test: `sub_batch_with_a_wrong_count_fails_validation`.
-/// - It has at most [`ENTRY_COMMANDS_MAX`] commands and [`LARGE_COMMAND_BYTES_MAX`] bytes of them,
+/// - It has at most `ENTRY_COMMANDS_MAX` commands and [`LARGE_COMMAND_BYTES_MAX`] bytes of them,
 ///   which decoding checks. Test: `a_sub_batch_or_an_entry_over_its_limits_is_refused`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubBatch {

@@ -6,6 +6,7 @@ mod properties;
 
 use bytes::Bytes;
 
+use super::limits::{ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX};
 use super::*;
 use crate::testing::id;
 use crate::testing::operations::{

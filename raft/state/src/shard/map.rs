@@ -15,7 +15,7 @@ pub const FIRST_SHARD: GroupId = GroupId::new(0);
 pub const SLOT_END: u16 = 16_384;
 
 /// Every node may be linked with every other, and PUBLISH goes to all.
-pub const SHARD_COUNT_MAX: usize = 64;
+pub(crate) const SHARD_COUNT_MAX: usize = 64;
 
 /// A session id has one byte for its shard. Aborted splits use up numbers too.
 const SHARD_NUMBER_MAX: u32 = 255;

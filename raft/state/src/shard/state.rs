@@ -152,11 +152,6 @@ impl ShardState {
         self.encode()
     }
 
-    /// Whether a key of the engine belongs to a key of another shard.
-    pub fn is_foreign_row(&self, row: &[u8]) -> bool {
-        is_foreign_row(self.served(), row)
-    }
-
     /// Takes a newer map, and with it the decision about a split. `members` are those of the group.
     pub(crate) fn take_map(&mut self, map: ShardMap, members: &Members) {
         let slots = |map: &ShardMap| map.shards.get(&self.own).map(|shard| shard.slots.clone());

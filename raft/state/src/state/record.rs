@@ -118,7 +118,7 @@ impl Record {
     }
 
     /// Whether the record has expired at `now`.
-    pub fn is_dead_at(&self, now: ReplicatedTime) -> bool {
+    pub(crate) fn is_dead_at(&self, now: ReplicatedTime) -> bool {
         self.expire_at
             .is_some_and(|deadline| now.has_reached(deadline))
     }

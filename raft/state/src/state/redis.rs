@@ -59,12 +59,17 @@ impl StateView {
     }
 
     /// Runs a request if it is small and needs only point reads from memory.
-    pub fn redis_cached(&self, seed: u64, database: u8, request: &Request) -> Option<Outcome> {
+    pub(crate) fn redis_cached(
+        &self,
+        seed: u64,
+        database: u8,
+        request: &Request,
+    ) -> Option<Outcome> {
         self.redis_cached_as(seed, database, request, None)
     }
 
     /// Like `redis_cached`, with the rights of a user.
-    pub fn redis_cached_as(
+    pub(crate) fn redis_cached_as(
         &self,
         seed: u64,
         database: u8,

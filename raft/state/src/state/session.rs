@@ -12,15 +12,15 @@ use crate::model::{DecodeError, LogIndex, SESSION_WINDOW, SliceReader};
 ///   Test: `the_record_of_a_session_bounds_its_replies`.
 /// - `highest < floor` while there are none. Test: `the_record_of_a_session_bounds_its_replies`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SessionRecord {
+pub(crate) struct SessionRecord {
     /// The client has its answers to all commands below this one.
-    pub floor: u64,
+    pub(crate) floor: u64,
     /// The highest command that was executed.
-    pub highest: u64,
+    pub(crate) highest: u64,
     /// Bytes of the kept replies that have long values.
-    pub long_bytes: u32,
+    pub(crate) long_bytes: u32,
     /// The last entry with a command of the session.
-    pub used: LogIndex,
+    pub(crate) used: LogIndex,
 }
 
 const VERSION: u8 = 1;
@@ -30,7 +30,7 @@ const VERSION_OWNED: u8 = 2;
 
 impl SessionRecord {
     /// A session of which no command was executed.
-    pub const fn new(opened: LogIndex) -> Self {
+    pub(crate) const fn new(opened: LogIndex) -> Self {
         Self {
             floor: 1,
             highest: 0,
@@ -40,7 +40,8 @@ impl SessionRecord {
     }
 
     /// The encoded record.
-    pub fn encode(&self) -> Bytes {
+    #[cfg(test)]
+    pub(crate) fn encode(&self) -> Bytes {
         self.encode_owned(UserId::DEFAULT)
     }
 
@@ -59,7 +60,8 @@ impl SessionRecord {
     }
 
     /// Reads a record.
-    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+    #[cfg(test)]
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::decode_owned(bytes).map(|(record, _)| record)
     }
 

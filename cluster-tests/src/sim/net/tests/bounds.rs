@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::mesh::{DEADLINE, bus, serve};
 use super::{World, address, node};
-use crate::sim::Network;
+use crate::sim::net::Network;
 
 /// Calls into the network when it is woken or dropped.
 struct Caller {

@@ -5,9 +5,9 @@ use std::task::{Context, Poll, Waker};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::super::frame::put_header;
+use super::super::frame::{FRAME_BYTES_MAX, decode_frame, put_header};
 use super::super::output::{Output, SLICES_MAX};
-use super::super::{FRAME_BYTES_MAX, FrameError, Refusal, RefusalCode, Welcome, decode_frame};
+use super::super::{FrameError, Refusal, RefusalCode, Welcome};
 use super::*;
 
 /// One of each, as in docs/formats/peer.md.

@@ -71,7 +71,7 @@ impl RedisListener {
 
     /// Sends clients to `endpoint`, if there is one, instead of the listen address.
     #[must_use]
-    pub fn announcing(mut self, endpoint: Option<Endpoint>) -> Self {
+    pub(crate) fn announcing(mut self, endpoint: Option<Endpoint>) -> Self {
         self.endpoint = endpoint.or(self.endpoint);
         self
     }

@@ -70,7 +70,7 @@ pub(crate) fn check_backup(rights: &Rights) -> Result<(), Denial> {
 /// One request of the backup protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum BackupStep {
+pub(crate) enum BackupStep {
     /// Pins the state. Returns the copy's number and description.
     Begin,
     /// The next bytes of a file, up to 1 MiB; none at its end.
@@ -125,7 +125,7 @@ impl Wanted {
 /// refuse them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum CopyStep {
+pub(crate) enum CopyStep {
     /// The map, as JSON. The role `backup` cannot ask for it otherwise.
     Shards,
     BeginShard(Wanted),

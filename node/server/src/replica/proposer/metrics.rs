@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// Counters of the outbox, the packer and the sweep.
 #[derive(Debug, Default)]
-pub struct OutboxMetrics {
+pub(crate) struct OutboxMetrics {
     unanswered: AtomicUsize,
     sent_again: AtomicU64,
     packed_entries: AtomicU64,

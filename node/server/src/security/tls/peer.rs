@@ -143,7 +143,11 @@ impl PeerTls {
     /// Checks that the peer's certificate belongs to node `claimed` of this cluster.
     ///
     /// The chain was verified by the handshake; this is the check of the name.
-    pub fn verify_peer<S>(&self, stream: &TlsStream<S>, claimed: NodeId) -> Result<(), TlsError> {
+    pub(crate) fn verify_peer<S>(
+        &self,
+        stream: &TlsStream<S>,
+        claimed: NodeId,
+    ) -> Result<(), TlsError> {
         let (_, session) = stream.get_ref();
         let certificates = session.peer_certificates().unwrap_or_default();
         let Some(leaf) = certificates.first() else {

@@ -9,17 +9,17 @@ use crate::security::handshake_refusal::HandshakeRefusal;
 /// A client that the handshake has refused, inside of an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
-pub struct RefusedClient {
+pub(crate) struct RefusedClient {
     /// The reason for the refusal.
-    pub reason: HandshakeRefusal,
+    pub(crate) reason: HandshakeRefusal,
     /// The name in the certificate that it showed.
-    pub certificate: Option<String>,
+    pub(crate) certificate: Option<String>,
     error: io::Error,
 }
 
 impl RefusedClient {
     /// Extracts the refusal from an error; `None` for other connection errors.
-    pub fn of(error: &io::Error) -> Option<&Self> {
+    pub(crate) fn of(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 

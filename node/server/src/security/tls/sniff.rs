@@ -15,7 +15,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The protocol that the first byte indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FirstByte {
+pub(crate) enum FirstByte {
     /// A TLS handshake.
     Tls,
     /// Anything else.
@@ -55,7 +55,7 @@ impl<S> Sniffed<S> {
 /// Waits for the first byte of `stream`. The caller bounds the time.
 ///
 /// A connection that ends before its first byte is an `UnexpectedEof` error.
-pub async fn sniff<S>(mut stream: S) -> io::Result<(FirstByte, Sniffed<S>)>
+pub(crate) async fn sniff<S>(mut stream: S) -> io::Result<(FirstByte, Sniffed<S>)>
 where
     S: AsyncRead + Unpin,
 {

@@ -16,7 +16,7 @@ const KEY_BYTES_SHOWN_MAX: usize = 100;
 
 /// What has happened to a key of the backup, or would.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Action {
+pub(crate) enum Action {
     Copied,
     Replaced,
     Kept,
@@ -25,7 +25,7 @@ pub enum Action {
     Failed,
 }
 
-/// Keys by their [`Action`].
+/// Keys by their `Action`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     pub copied: u64,

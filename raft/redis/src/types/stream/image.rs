@@ -4,30 +4,30 @@ use bytes::Bytes;
 
 /// A stream in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StreamImage {
+pub(crate) struct StreamImage {
     /// By ascending id, each with its fields and values in turn.
-    pub entries: Vec<(StreamId, Vec<Bytes>)>,
+    pub(crate) entries: Vec<(StreamId, Vec<Bytes>)>,
     /// The id that a new entry must exceed.
-    pub last_id: StreamId,
+    pub(crate) last_id: StreamId,
     /// The highest id that XDEL removed, or 0-0.
-    pub max_deleted_id: StreamId,
+    pub(crate) max_deleted_id: StreamId,
     /// The number of entries that were ever added.
-    pub entries_added: u64,
+    pub(crate) entries_added: u64,
     /// The consumer groups.
-    pub groups: Vec<GroupImage>,
+    pub(crate) groups: Vec<GroupImage>,
     /// `None` if it has the default limits of IDMP, and remembers no message.
-    pub idempotence: Option<IdempotenceImage>,
+    pub(crate) idempotence: Option<IdempotenceImage>,
 }
 
 /// What a stream keeps for XADD with IDMP.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IdempotenceImage {
+pub(crate) struct IdempotenceImage {
     /// For how long it remembers a message.
-    pub seconds: u64,
+    pub(crate) seconds: u64,
     /// How many messages it remembers of each producer.
-    pub size: u64,
+    pub(crate) size: u64,
     /// Those of one producer are adjacent, and the oldest is first.
-    pub messages: Vec<MessageImage>,
+    pub(crate) messages: Vec<MessageImage>,
 }
 
 /// A message whose retry adds no entry.
@@ -43,15 +43,15 @@ pub struct MessageImage {
 
 /// A consumer group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupImage {
+pub(crate) struct GroupImage {
     /// Its name.
-    pub name: Bytes,
+    pub(crate) name: Bytes,
     /// The last id that was delivered.
-    pub last_id: StreamId,
+    pub(crate) last_id: StreamId,
     /// The number of entries that were ever added up to `last_id`, if known.
-    pub entries_read: Option<u64>,
+    pub(crate) entries_read: Option<u64>,
     /// Its consumers. Each pending entry of the group belongs to one of them.
-    pub consumers: Vec<ConsumerImage>,
+    pub(crate) consumers: Vec<ConsumerImage>,
 }
 
 /// A consumer of a group.
