@@ -43,6 +43,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("console [KELP] [OPTIONS]", "The console in a browser"),
         script("containers [IMAGE]", "The image and the Compose cluster"),
         script("crashes [SEEDS]", "A power loss at every sync of the storage engine"),
+        script("day-two KELP", "Replaces a node, splits, and undoes a flush behind HAProxy, by the printed commands"),
         script("deploy [ACTION]", "Dashboards and alerts: static, live, faults or generate"),
         script("differential KELP [OPTIONS]", "Random commands beside Valkey and Redis, across the limits of layouts and with kills"),
         script("engine-instructions", "The instructions of a write to the storage engine, under valgrind"),
