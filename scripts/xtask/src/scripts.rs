@@ -71,6 +71,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("redis-clients", "Real Redis clients"),
         script("redis-commands KELP", "The commands, options and Lua names of Redis and Valkey that Kelp lacks"),
         script("redis-cts FILE PORT", "Redis compatibility cases; empties the server at PORT"),
+        script("release-data RELEASE KELP", "Records the directories and backups of a release, for the tests"),
         script("backup-seeds [COUNT]", "Simulated backups and restores under faults, rollbacks and mistakes"),
         script("shard-operator KELP [PART...]", "The commands around a split, and the way back to one group"),
         script("shard-seeds [COUNT]", "Simulated splits under faults, 33 shards, and their throughput"),
