@@ -95,28 +95,34 @@ impl TestCluster {
         options: ClusterOptions,
         materials: Vec<TlsMaterial>,
     ) -> Self {
-        let clock = SystemClock::new();
-        let authority =
-            Authority::generate(ClusterId::new([7; 16]), &clock, &rng()).expect("keys can be made");
-        let members: BTreeMap<NodeId, Member> = (1..=count).map(member).collect();
-        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let mut cluster = Self::prepare(ClusterId::new([7; 16]), count, options);
+        cluster.materials = materials;
+        let mut nodes = cluster.nodes.iter_mut();
+        if let Some(hidden) = nodes.find(|node| Some(node.id.get()) == options.hidden) {
+            hidden.other_member = Some(Member {
+                client: free_address().to_string(),
+                ..hidden.member.clone()
+            });
+            cluster.members.insert(hidden.id, hidden.advertised());
+        }
+        cluster.start_all();
+        cluster
+    }
+
+    /// Makes a cluster of `count` nodes that do not run yet.
+    pub(crate) fn prepare(id: ClusterId, count: u16, options: ClusterOptions) -> Self {
+        let authority = Authority::generate(id, &SystemClock::new(), &rng());
         let mut cluster = Self {
             nodes: Vec::new(),
-            directory,
-            authority,
-            members,
+            directory: tempfile::tempdir().expect("a temporary directory can be made"),
+            authority: authority.expect("keys can be made"),
+            members: (1..=count).map(member).collect(),
             options,
-            materials,
+            materials: Vec::new(),
         };
         for (id, member) in cluster.members.clone() {
             cluster.prepare_node(id, member);
         }
-        let mut nodes = cluster.nodes.iter_mut();
-        if let Some(hidden) = nodes.find(|node| Some(node.id.get()) == options.hidden) {
-            hidden.advertised_client = Some(free_address().to_string());
-            cluster.members.insert(hidden.id, hidden.advertised());
-        }
-        cluster.start_all();
         cluster
     }
 
@@ -205,10 +211,7 @@ impl TestCluster {
             );
         }
         let clock = SystemClock::new();
-        let bundle = self
-            .authority
-            .issue_node(&NodeRequest::local(self.nodes[at].id), &clock, &rng())
-            .expect("certificate");
+        let bundle = self.node_certificate(at);
         let material = TlsMaterial::from_bundle(&bundle, default_provider(), Arc::new(clock))
             .expect("usable bundle");
         let client_tls = if self.options.tls_only {
@@ -358,6 +361,13 @@ impl TestCluster {
         let [user, password] = [user, password].map(str::to_owned);
         let builder = Client::builder().endpoints([&self.nodes[0].member.client]);
         builder.login(Login { user, password }).build().unwrap()
+    }
+
+    /// A new certificate of a node.
+    pub(crate) fn node_certificate(&self, at: usize) -> Bundle {
+        let (clock, request) = (SystemClock::new(), NodeRequest::local(self.nodes[at].id));
+        let bundle = self.authority.issue_node(&request, &clock, &rng());
+        bundle.expect("the request is valid")
     }
 
     /// A new client certificate.

@@ -1,4 +1,4 @@
-//! A transport that can stall or break outbound connections per target, and drop datagrams.
+//! A transport that can stall, break or redirect outbound connections per target, and drop datagrams.
 
 use std::collections::HashMap;
 use std::io;
@@ -21,6 +21,8 @@ struct Link {
     unreachable: bool,
     /// Connections with a lower number are broken.
     broken_below: u64,
+    /// New connections go to this address instead.
+    redirection: Option<String>,
     opened: u64,
     wakers: Vec<Waker>,
 }
@@ -46,6 +48,11 @@ impl TestTransport {
     /// From now on `target` can be dialled again.
     pub(crate) fn allow_dials(&self, target: &str) {
         self.change(target, |link| link.unreachable = false);
+    }
+
+    /// From now on dialling `target` connects to `address`.
+    pub(crate) fn redirect(&self, target: &str, address: &str) {
+        self.change(target, |link| link.redirection = Some(address.to_owned()));
     }
 
     /// Breaks the open connections to `target`; new ones work.
@@ -84,14 +91,15 @@ impl Transport for TestTransport {
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
         Box::pin(async move {
-            let unreachable = self
+            let (unreachable, redirection) = self
                 .links()
                 .get(address)
-                .is_some_and(|link| link.unreachable);
+                .map_or_default(|link| (link.unreachable, link.redirection.clone()));
             if unreachable {
                 std::future::pending::<()>().await;
             }
-            let stream = TokioTransport.connect(address).await?;
+            let dialled = redirection.as_deref().unwrap_or(address);
+            let stream = TokioTransport.connect(dialled).await?;
             let mut links = self.links();
             let link = links.entry(address.to_owned()).or_default();
             let number = link.opened;

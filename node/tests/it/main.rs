@@ -39,6 +39,7 @@ mod raw;
 mod reads;
 mod recovered;
 mod redis;
+mod releases;
 mod replication_lag;
 mod reports;
 mod resend;

@@ -15,14 +15,17 @@ use kelp_seams::{SystemClock, ThreadExecutor};
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
 };
-use kelp_state::{ClusterId, Deadline, GroupId, Member, NodeId, StampMillis, StateKey, StateView};
+use kelp_state::{
+    ChainHash, ClusterId, Deadline, GroupId, LogIndex, Member, NodeId, StampMillis, StateKey,
+    StateView,
+};
 use kelp_storage::raft::Renewal;
 use kelp_storage::{BackupFolder, Database, Seams, WriteBatch};
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
-use super::{ClusterOptions, TIMEOUT, free_address, rng, runtime};
+use super::{ClusterOptions, TIMEOUT, block_on, free_address, rng, runtime};
 use crate::holding_executor::HoldingExecutor;
 use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
@@ -42,10 +45,10 @@ pub(crate) struct TestNode {
     pub(crate) resp_cluster: Option<SocketAddr>,
     /// The address for Redis Sentinel clients.
     pub(crate) resp_sentinel: Option<SocketAddr>,
-    /// Overrides the advertised client address.
-    pub(super) advertised_client: Option<String>,
+    /// What it advertises in place of `member`, which has the addresses that it listens on.
+    pub(crate) other_member: Option<Member>,
     /// Seed addresses, used instead of a list of initial members.
-    pub(super) seeds: Option<Vec<String>>,
+    pub(crate) seeds: Option<Vec<String>>,
     pub(crate) disk: LimitedFs,
     /// If set, the next start uses it.
     pub(super) executor: Option<Arc<HoldingExecutor>>,
@@ -66,7 +69,7 @@ impl TestNode {
             resp: free_address().to_string(),
             resp_cluster: (id.get() <= options.cluster_port_count).then(free_address),
             resp_sentinel: (id.get() <= options.sentinel_port_count).then(free_address),
-            advertised_client: None,
+            other_member: None,
             seeds: None,
             disk: LimitedFs::default(),
             executor: None,
@@ -77,11 +80,7 @@ impl TestNode {
 
     /// The member entry that it advertises.
     pub(super) fn advertised(&self) -> Member {
-        let client = self.advertised_client.as_ref();
-        Member {
-            client: client.unwrap_or(&self.member.client).clone(),
-            ..self.member.clone()
-        }
+        self.other_member.as_ref().unwrap_or(&self.member).clone()
     }
 
     pub(super) fn start(&mut self, mut options: NodeOptions) -> Result<(), StartError> {
@@ -169,6 +168,11 @@ impl TestNode {
 
     pub(crate) fn view(&self) -> StateView {
         self.node().raft().state().view()
+    }
+
+    /// The chain hash after a recent entry, once the node has applied it.
+    pub(crate) fn chain_hash_at(&self, index: LogIndex) -> Option<ChainHash> {
+        block_on(self.node().raft().chain_hash_at(index, TIMEOUT))
     }
 
     /// The names of the readiness checks that fail.

@@ -118,9 +118,14 @@ impl Wire {
     /// The next reply: `OK`, `-ERR ...`, `:1`, `"bytes"`, `nil`, `[a b]`, `{k: v}`, `(a b)`; `None`
     /// at the end.
     pub(crate) fn next(&mut self) -> Option<String> {
+        self.next_reply().as_ref().map(show)
+    }
+
+    /// The next reply with its exact bytes; `None` at the end.
+    pub(crate) fn next_reply(&mut self) -> Option<Reply> {
         loop {
             if let Some(reply) = Reply::take(&mut self.input).expect("a valid reply") {
-                return Some(show(&reply));
+                return Some(reply);
             }
             self.socket.receive(&mut self.input).then_some(())?;
         }
