@@ -119,6 +119,11 @@ pub fn encode(
     if format == Format::Jsonl {
         return encode_json(0, key, value, expires_ms, out);
     }
+    // A first line is taken for a header only if another one follows.
+    if out.strip_suffix(b"\n").is_some_and(reader::is_header) {
+        let first = format!("\\x{:02x}", out[0]);
+        out.splice(..1, first.into_bytes());
+    }
     let start = out.len();
     // At the start of a file, a reader would take U+FEFF for a byte order mark.
     let rest = key.strip_prefix("\u{feff}".as_bytes());

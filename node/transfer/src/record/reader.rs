@@ -19,7 +19,7 @@ pub use layout::Columns;
 pub(crate) use layout::Layout;
 use objects::Objects;
 use spreadsheet::SpreadsheetSigns;
-pub(super) use spreadsheet::is_like_spreadsheet;
+pub(super) use spreadsheet::{is_header, is_like_spreadsheet};
 use table::Table;
 
 /// The longest text of a record within the limits: JSON needs up to six characters for a byte,

@@ -88,10 +88,10 @@ impl SpreadsheetSigns {
 
 /// Whether a line would be refused even in a text that is otherwise as exported.
 pub(in crate::record) fn is_like_spreadsheet(line: &[u8]) -> bool {
-    is_header(line) || strong_sign(line).is_some()
+    strong_sign(line).is_some()
 }
 
-fn is_header(line: &[u8]) -> bool {
+pub(in crate::record) fn is_header(line: &[u8]) -> bool {
     line.eq_ignore_ascii_case(b"key\tvalue")
 }
 

@@ -53,6 +53,23 @@ fn named(key: &str, value: &str) -> Columns {
 }
 
 #[test]
+fn a_record_like_a_header_is_escaped_only_before_other_records() {
+    let written = |keys: &[&str]| {
+        let (format, mut text) = (crate::record::Format::Tsv, Vec::new());
+        for key in keys {
+            crate::record::encode(format, key.as_bytes(), b"value", None, &mut text);
+        }
+        String::from_utf8(text).unwrap()
+    };
+    assert_eq!(written(&["key"]), "key\tvalue\n");
+    assert_eq!(
+        written(&["a", "key", "z"]),
+        "a\tvalue\nkey\tvalue\nz\tvalue\n"
+    );
+    assert_eq!(written(&["key", "z"]), "\\x6bey\tvalue\nz\tvalue\n");
+}
+
+#[test]
 fn lines_end_in_every_way_and_may_be_blank() {
     let expected = ["a=1", "b=2"];
     for text in [
