@@ -11,6 +11,8 @@ import { state, watch } from "./state.js";
 let following = 0;
 let wasOpen = false;
 let lastDatabase = listedDatabase();
+// The address that was last followed or written. The browser reports another one only later.
+let knownHash = location.hash;
 
 function shownAddress() {
   const [{ key }, db] = [state, listedDatabase()];
@@ -22,7 +24,9 @@ function shownAddress() {
 function showAddress(method) {
   if (following > 0) return;
   const address = $("keys-link").href = shownAddress();
-  if (state.view === "keys" && location.hash !== address) history[method](null, "", address);
+  if (state.view !== "keys" || location.hash !== knownHash || knownHash === address) return;
+  history[method](null, "", address);
+  knownHash = location.hash;
 }
 
 /** Shows what the address names. What is shown already is read again, as it may have changed. */
@@ -30,6 +34,7 @@ async function followAddress() {
   const isOpen = state.view === "keys" && !!state.caller?.may.read;
   const isShown = location.hash === shownAddress() || !wasOpen && location.hash === "#keys";
   wasOpen = isOpen;
+  knownHash = location.hash;
   if (!isOpen) return;
   const [, db = 0, key64] = location.hash.match(/^#keys\/(\d+)(?:\/([\w-]*))?$/) ?? [];
   following++;

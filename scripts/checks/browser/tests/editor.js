@@ -79,6 +79,17 @@ exports["each deletion keeps its undo, which keeps typed text"] = async (cluster
   assert.deepEqual([await tab.text("#name"), await value(tab)], ["undo3", "typed"]);
 };
 
+exports["a link is followed although the list changes at that moment"] = async (cluster, browser) => {
+  await cluster.redis("MSET race1 1 race2 2");
+  const tab = await openKey(cluster, browser, "race1");
+  await tab.page.evaluate(`(async () => {
+    const { state, update } = await import(new URL("state.js", document.querySelector("script[type=module]").src));
+    location.href = ${JSON.stringify(link(cluster, "race2"))};
+    update({ listing: { ...state.listing } });
+  })()`);
+  await tab.sees("#name", "race2");
+};
+
 exports["typed text outlives a slow save, a slow read and a reload"] = async (cluster, browser) => {
   await cluster.redis("MSET slow1 old slow2 other");
   const tab = await openKey(cluster, browser, "slow1");
