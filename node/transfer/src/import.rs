@@ -42,7 +42,7 @@ pub struct ImportOptions {
     pub format: Option<InputFormat>,
     /// The columns of the keys and the values, if the user has named one.
     pub columns: Option<Columns>,
-    /// `None` is UTF-8, or UTF-16 if that is detected.
+    /// `None` is UTF-8, or UTF-16 if a byte order mark says so.
     pub encoding: Option<&'static Encoding>,
     /// The byte offset at which to start.
     pub resume_from: u64,

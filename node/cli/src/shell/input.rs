@@ -71,7 +71,7 @@ pub(super) struct Script {
 impl Script {
     pub(super) fn open() -> Result<Self, Failure> {
         let mut input: text::Input = Box::new(BufReader::new(io::stdin()));
-        // Detecting an encoding waits for the second line, so only a UTF-16 mark leads to it.
+        // `Text::open` waits for the second line, so only the mark of UTF-16 leads to it.
         let first = input
             .fill_buf()
             .map_err(|error| unreadable(&error))?

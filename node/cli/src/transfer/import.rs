@@ -34,7 +34,7 @@ pub(crate) struct ImportArgs {
     /// With --format csv: the table has no header, and two columns, the key and the value
     #[arg(long, conflicts_with_all = ["value", "key_column"])]
     no_header: bool,
-    /// Text encoding, such as windows-1252 [default: UTF-8, or UTF-16 if detected]
+    /// Text encoding, such as windows-1252 [default: UTF-8, or UTF-16 with a byte order mark]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
     /// Resume at this byte offset, as printed by an interrupted import

@@ -28,7 +28,10 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn zstd(bytes: &[u8]) -> Vec<u8> {
-    ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
+    let mut packer = zstd::Encoder::new(Vec::new(), 1).unwrap();
+    packer.include_checksum(true).unwrap();
+    packer.write_all(bytes).unwrap();
+    packer.finish().unwrap()
 }
 
 const TEXT: &str = "gr\u{fc}n\t\u{1f33f}\nschl\u{fc}ssel\t\u{5024}\n";
@@ -50,15 +53,21 @@ fn every_wrapping_of_a_text_gives_the_text() {
             [gzip(b"gr"), gzip(&TEXT.as_bytes()[2..])].concat(),
         ),
         ("zstd in two frames and one to skip", two.concat()),
-        ("UTF-16, little end first", little.clone()),
-        ("UTF-16, big end first", big.clone()),
-        ("UTF-16 in gzip", gzip(&little)),
+        (
+            "zstd after a frame to skip",
+            [&two[1][..], &zstd(TEXT.as_bytes())].concat(),
+        ),
+        (
+            "zstd of Valkey",
+            [b"VCS\x01\x02\0\x01", &zstd(TEXT.as_bytes())[..]].concat(),
+        ),
     ] {
         assert_eq!(opened(&bytes, None).unwrap(), TEXT, "{what}");
     }
     for marked in [
         [b"\xff\xfe", &little[..]].concat(),
         [b"\xfe\xff", &big[..]].concat(),
+        gzip(&[b"\xff\xfe", &little[..]].concat()),
     ] {
         let text = opened(&marked, None).unwrap();
         assert_eq!(without_bom(text.as_bytes()), TEXT.as_bytes());
@@ -66,10 +75,13 @@ fn every_wrapping_of_a_text_gives_the_text() {
 }
 
 #[test]
-fn zero_bytes_alone_make_no_utf16() {
-    for text in ["a\0b\tvalue\nc\td\n", "ab\t\0cd\nxyz\t1\n", "k\tv\0\n"] {
-        assert_eq!(opened(text.as_bytes(), None).unwrap(), text);
+fn a_zero_byte_in_the_first_line_needs_a_named_encoding() {
+    for text in ["a\0b\tvalue\nc\td\n", "k\tv\0\n"] {
+        assert!(opened(text.as_bytes(), None).is_err());
+        assert_eq!(opened(text.as_bytes(), Some(UTF_8)).unwrap(), text);
     }
+    let later = "a\t1\nb\t\0\n";
+    assert_eq!(opened(later.as_bytes(), None).unwrap(), later);
 }
 
 #[test]
@@ -83,18 +95,25 @@ fn a_named_encoding_wins() {
 
 #[test]
 fn what_is_no_text_is_refused_with_the_cause() {
-    let lone = [utf16("a\tb\n", u16::to_le_bytes), vec![0, 0xd8, b'c', 0]].concat();
+    let marked = utf16("\u{feff}a\tb\nc\td\n", u16::to_le_bytes);
     let mut torn = gzip(TEXT.as_bytes());
     torn.truncate(torn.len() - 3);
-    let mut damaged = zstd(&[b'a'; 1000]);
-    damaged.pop();
+    let packed = zstd(&[b'a'; 1000]);
+    let mut damaged = packed.clone();
+    *damaged.last_mut().unwrap() ^= 1;
     for (bytes, cause) in [
-        (&b"PK\x03\x04\x14\0"[..], "zip archive"),
-        (b"\xfd7zXZ\0\0", "xzcat"),
-        (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-        (&lone, "UTF-16LE"),
-        (&torn, ""),
-        (&damaged, ""),
+        (&b"PK\x03\x04\x14\0"[..], "workbook"),
+        (b"\xfd7zXZ\0\0", "unpack"),
+        (b"\xff\xfe\0\0a\0\0\0", "save other text as UTF-8"),
+        (&utf16("a\tb\n", u16::to_be_bytes), "--encoding utf-16le"),
+        (&utf16("\na\tb", u16::to_le_bytes), "--encoding utf-16le"),
+        (&[&marked[..], b"\0\xd8c\0"].concat(), "UTF-16LE"),
+        (&[&marked[..], b"c"].concat(), "UTF-16LE"),
+        (&torn, "gzip"),
+        (&packed[..packed.len() - 1], "zstd"),
+        (&[&packed[..], &packed[..2]].concat(), "zstd"),
+        (&[&packed[..], b"other text"].concat(), "zstd"),
+        (&damaged, "checksum"),
     ] {
         let error = opened(bytes, None).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
@@ -114,6 +133,14 @@ fn a_whole_text_has_a_limit_and_no_mark() {
 }
 
 proptest! {
+    #[test]
+    fn utf16_is_decoded_exactly_in_pieces_of_any_size(rest: String, piece in 1..20_usize) {
+        let text = format!("\u{feff}\u{fffd}\nx{rest}");
+        let input = BufReader::with_capacity(piece, Cursor::new(utf16(&text, u16::to_le_bytes)));
+        let opened = Text::open(Box::new(input), None).unwrap();
+        prop_assert_eq!(io::read_to_string(opened.input).unwrap(), text);
+    }
+
     #[test]
     fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         for begin in [&b""[..], b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd", b"\xff\xfe"] {

@@ -4,7 +4,7 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::xml::Element;
+use super::xml::{self, text_of};
 use crate::store::Object;
 
 /// The error is the cause, for a message.
@@ -23,29 +23,30 @@ pub(super) struct Page {
 }
 
 pub(super) fn page(reply: &str) -> Decoded<Page> {
-    let root = Element::parse(reply, "ListBucketResult").ok_or(NOT_S3)?;
-    let is_truncated = root.text_of("IsTruncated");
+    let document = xml::parse(reply, "ListBucketResult").ok_or(NOT_S3)?;
+    let root = document.root_element();
+    let is_truncated = text_of(root, "IsTruncated");
     let is_truncated = is_truncated.map(|text| text.trim().to_ascii_lowercase());
     let next = match (
         is_truncated.as_deref(),
-        root.text_of("NextContinuationToken"),
+        text_of(root, "NextContinuationToken"),
     ) {
         (Some("false"), _) => None,
         (Some("true"), None) => return Err(NO_TOKEN),
         (Some("true") | None, token) => token.map(str::to_owned),
         (Some(_), _) => return Err(NOT_S3),
     };
-    let is_encoded = root.text_of("EncodingType").map(str::trim) == Some("url");
+    let is_encoded = text_of(root, "EncodingType").map(str::trim) == Some("url");
     let mut objects = Vec::new();
-    for listed in root.children("Contents") {
-        let key = listed.text_of("Key").ok_or(NOT_S3)?;
+    for listed in root.children().filter(|own| own.has_tag_name("Contents")) {
+        let key = text_of(listed, "Key").ok_or(NOT_S3)?;
         let name = if is_encoded {
             let key = key.replace('+', " ");
             percent_decode_str(&key).decode_utf8_lossy().into_owned()
         } else {
             key.to_owned()
         };
-        let bytes = match listed.text_of("Size") {
+        let bytes = match text_of(listed, "Size") {
             Some(size) => size.trim().parse().map_err(|_| NOT_S3)?,
             // The marker of a folder is no object of a repository.
             None if name.ends_with('/') => continue,
@@ -57,12 +58,13 @@ pub(super) fn page(reply: &str) -> Decoded<Page> {
 }
 
 pub(super) fn upload_id(reply: &str) -> Decoded<String> {
-    let root = Element::parse(reply, "InitiateMultipartUploadResult").ok_or(NOT_S3)?;
-    root.text_of("UploadId").map(str::to_owned).ok_or(NOT_S3)
+    let document = xml::parse(reply, "InitiateMultipartUploadResult").ok_or(NOT_S3)?;
+    let id = text_of(document.root_element(), "UploadId");
+    id.map(str::to_owned).ok_or(NOT_S3)
 }
 
 /// Only the body shows that an upload is complete: the status is sent before the work is done.
 pub(super) fn completion(reply: &str) -> Decoded<()> {
-    let root = Element::parse(reply, "CompleteMultipartUploadResult");
-    root.map(drop).ok_or(NOT_S3)
+    let document = xml::parse(reply, "CompleteMultipartUploadResult");
+    document.map(drop).ok_or(NOT_S3)
 }

@@ -1,85 +1,33 @@
-//! Reads a small XML document into a tree, without regard to namespaces.
+//! Finds the elements of an XML reply, without regard to namespaces.
 //!
 //! Stores agree on the names of elements but not on the namespace: Google has its own, and others
-//! have none. A document that is cut short is refused.
+//! have none.
 
-use xmlparser::{ElementEnd, Token, Tokenizer};
+use roxmltree::{Document, Node, ParsingOptions};
 
-/// The deepest reply has four levels. The limit bounds the recursion that drops a tree.
-const DEPTH_MAX: usize = 16;
+/// Replies have next to no attributes, and the parser compares each with all others of its element.
+const ATTRIBUTES_MAX: u32 = 64;
 
-#[derive(Default)]
-pub(super) struct Element<'a> {
-    name: &'a str,
-    text: String,
-    children: Vec<Element<'a>>,
+/// Enough for a declaration on each element of a listing.
+const NAMESPACES_MAX: u32 = 1 << 16;
+
+/// `None` unless `reply` is complete, and its root has the name `root`.
+pub(super) fn parse<'a>(reply: &'a str, root: &str) -> Option<Document<'a>> {
+    let options = ParsingOptions {
+        attributes_limit: ATTRIBUTES_MAX,
+        namespaces_limit: NAMESPACES_MAX,
+        ..ParsingOptions::default()
+    };
+    // A server sends white space while it completes an upload.
+    let document = Document::parse_with_options(reply.trim_start(), options).ok()?;
+    (document.root_element().tag_name().name() == root).then_some(document)
 }
 
-impl<'a> Element<'a> {
-    /// `None` unless `document` is complete, and its root has the name `root`.
-    pub(super) fn parse(document: &'a str, root: &str) -> Option<Self> {
-        let mut open: Vec<Self> = Vec::new();
-        // A server sends white space while it completes an upload.
-        for token in Tokenizer::from(document.trim_start()) {
-            match token.ok()? {
-                Token::ElementStart { .. } if open.len() == DEPTH_MAX => return None,
-                Token::ElementStart { local, .. } => open.push(Self {
-                    name: local.as_str(),
-                    ..Self::default()
-                }),
-                Token::Text { text } => unescape(text.as_str(), &mut open.last_mut()?.text)?,
-                Token::Cdata { text, .. } => open.last_mut()?.text.push_str(text.as_str()),
-                Token::ElementEnd { end, .. } => {
-                    let closed = match end {
-                        ElementEnd::Open => continue,
-                        ElementEnd::Empty => open.pop(),
-                        ElementEnd::Close(_, name) => {
-                            open.pop().filter(|own| own.name == name.as_str())
-                        }
-                    }?;
-                    match open.last_mut() {
-                        Some(parent) => parent.children.push(closed),
-                        None => return (closed.name == root).then_some(closed),
-                    }
-                }
-                _ => {}
-            }
-        }
-        None
-    }
-
-    pub(super) fn children(&self, name: &'static str) -> impl Iterator<Item = &Self> {
-        self.children.iter().filter(move |own| own.name == name)
-    }
-
-    pub(super) fn child(&self, name: &'static str) -> Option<&Self> {
-        self.children(name).next()
-    }
-
-    /// The text of the first child with this name, unless it is empty.
-    pub(super) fn text_of(&self, name: &'static str) -> Option<&str> {
-        Some(self.child(name)?.text.as_str()).filter(|text| !text.is_empty())
-    }
+pub(super) fn child<'a, 'b>(parent: Node<'a, 'b>, name: &str) -> Option<Node<'a, 'b>> {
+    parent.children().find(|own| own.has_tag_name(name))
 }
 
-/// Appends `text` with its references replaced. `None` if one is invalid.
-fn unescape(text: &str, plain: &mut String) -> Option<()> {
-    let mut pieces = text.split('&');
-    plain.push_str(pieces.next()?);
-    for piece in pieces {
-        let (reference, rest) = piece.split_once(';')?;
-        plain.push(match reference {
-            "amp" => '&',
-            "lt" => '<',
-            "gt" => '>',
-            "quot" => '"',
-            "apos" => '\'',
-            _ => char::from_u32(match reference.strip_prefix("#x") {
-                Some(digits) => u32::from_str_radix(digits, 16).ok()?,
-                None => reference.strip_prefix('#')?.parse().ok()?,
-            })?,
-        });
-        plain.push_str(rest);
-    }
-    Some(())
+/// The text of the first child with this name, unless it is empty.
+pub(super) fn text_of<'a>(parent: Node<'a, '_>, name: &str) -> Option<&'a str> {
+    child(parent, name)?.text().filter(|text| !text.is_empty())
 }

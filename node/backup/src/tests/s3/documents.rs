@@ -74,7 +74,7 @@ fn a_reply_that_is_no_complete_listing_is_refused() {
         listing("<Contents><Size>1</Size></Contents>"),
         listing("<Contents><Key>p/log/&a;</Key><Size>1</Size></Contents>"),
         listing("<Name></Prefix>"),
-        listing(&["<a>".repeat(100), "</a>".repeat(100)].concat()),
+        listing(&["<a>".repeat(70_000), "</a>".repeat(70_000)].concat()),
     ] {
         let listed = list(&[(200, body.clone())]);
         assert!(matches!(listed, Err(RepositoryError::Refused(_))), "{body}");

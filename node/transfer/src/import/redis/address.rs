@@ -8,8 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_command::{Environment, Failure};
 use kelp_redis::DATABASE_COUNT;
+use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use url::Url;
 
 use super::{Result, SourceTls};
 
@@ -50,7 +52,7 @@ impl Address {
         };
         Self::parse_rest(rest, config, environment).map(Some).ok_or_else(|| {
             Failure::usage(
-                "invalid address: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], with a database from 0 to 15 and % written as %25",
+                "invalid address: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], with a database from 0 to 15",
             )
         })
     }
@@ -60,55 +62,39 @@ impl Address {
         config: Option<Arc<ClientConfig>>,
         environment: Environment<'_>,
     ) -> Option<Self> {
-        let (login, rest) = text.rsplit_once('@').unwrap_or(("", text));
+        // Generated passwords often have `/`, `?` or `#`, which would end this part of a URL.
+        let (login, server) = text.rsplit_once('@').unwrap_or(("", text));
         let (user, password) = login.split_once(':').unwrap_or(("", login));
+        let decode = |text| percent_decode_str(text).collect::<Bytes>();
         let password = match password {
             "" => environment("REDISCLI_AUTH").unwrap_or_default().into(),
-            text => percent_decode(text)?,
+            text => decode(text),
         };
         let login = match user {
             "" if password.is_empty() => Vec::new(),
             "" => vec![password],
-            user => vec![percent_decode(user)?, password],
+            user => vec![decode(user), password],
         };
-        let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let url = Url::parse(&format!("redis://{server}")).ok()?;
+        if url.query().is_some() || url.fragment().is_some() {
+            return None;
+        }
         let is_database = |number: &u8| *number < DATABASE_COUNT;
-        let database = match database {
-            "" => None,
-            text => Some(text.parse().ok().filter(is_database)?),
+        let database = match url.path().strip_prefix('/') {
+            None | Some("") => None,
+            Some(text) => Some(text.parse().ok().filter(is_database)?),
         };
-        let (host, port) = match server.rsplit_once(':') {
-            Some((host, port)) if !server.ends_with(']') => (host, port.parse().ok()?),
-            _ => (server, DEFAULT_PORT),
-        };
-        let signs = if host.starts_with('[') {
-            "[]:.%"
-        } else {
-            "-._"
-        };
-        let is_allowed = |letter: char| letter.is_alphanumeric() || signs.contains(letter);
-        let is_valid = !host.is_empty() && host.chars().all(is_allowed);
+        let host = url.host_str()?;
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-        let tls = config
-            .map(|config| name.map(|name| (config, name)))
-            .transpose()
-            .ok()?;
-        is_valid.then(|| Self {
-            tls,
-            endpoint: format!("{host}:{port}"),
+        let tls = match config {
+            Some(config) => Some((config, name.ok()?)),
+            None => None,
+        };
+        Some(Self {
+            endpoint: format!("{host}:{}", url.port().unwrap_or(DEFAULT_PORT)),
             login,
             database,
+            tls,
         })
     }
-}
-
-fn percent_decode(text: &str) -> Option<Bytes> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next()?);
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    Some(bytes.into())
 }

@@ -47,8 +47,8 @@ const DELIMITERS: &[u8] = b",;\t|";
 impl Layout {
     /// The layout of a file of this name that begins with `head`, when no format was named.
     ///
-    /// Ignores case and compression suffixes. For compatibility, names that used to mean tsv still
-    /// do if the content is tsv.
+    /// Ignores case and compression suffixes. An export writes tsv also under names such as `a.csv`
+    /// and `a.json.gz`, so a tab in the first line overrides those.
     pub(crate) fn of_file(name: &str, head: &[u8], columns: Option<Columns>) -> Self {
         let lower = name.to_lowercase();
         let packed = [".gz", ".gzip", ".zst", ".zstd"];

@@ -40,14 +40,8 @@ pub(super) fn checked_token(text: &str, variable: &str) -> Result<String> {
     Ok(token.to_owned())
 }
 
-/// UTF-8 with or without a byte order mark, or the UTF-16 that Windows writes.
+/// UTF-8 with or without a byte order mark, or UTF-16 with one.
 pub(super) fn decode(bytes: &[u8]) -> String {
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => {
-            let pairs = rest.as_chunks::<2>().0.iter();
-            let units: Vec<_> = pairs.map(|pair| u16::from_le_bytes(*pair)).collect();
-            String::from_utf16_lossy(&units)
-        }
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
-    }
+    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
+    text.into_owned()
 }

@@ -12,7 +12,7 @@ use super::text_file;
 use crate::error::{RepositoryError, Result};
 use crate::store::s3::config::Variables;
 use crate::store::s3::endpoint;
-use crate::store::s3::xml::Element;
+use crate::store::s3::xml::{self, child, text_of};
 
 const TOKEN_VARIABLE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 
@@ -65,15 +65,16 @@ impl WebIdentity {
 }
 
 pub(super) fn parse(reply: &str) -> Option<Issued> {
-    let root = Element::parse(reply, "AssumeRoleWithWebIdentityResponse")?;
-    let issued = root
-        .child("AssumeRoleWithWebIdentityResult")?
-        .child("Credentials")?;
-    let parts = ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| issued.text_of(name));
-    Issued::new(parts, issued.text_of("Expiration"))
+    let document = xml::parse(reply, "AssumeRoleWithWebIdentityResponse")?;
+    let result = child(document.root_element(), "AssumeRoleWithWebIdentityResult")?;
+    let issued = child(result, "Credentials")?;
+    let parts =
+        ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| text_of(issued, name));
+    Issued::new(parts, text_of(issued, "Expiration"))
 }
 
 fn error_code(reply: &str) -> Option<String> {
-    let root = Element::parse(reply, "ErrorResponse")?;
-    root.child("Error")?.text_of("Code").map(str::to_owned)
+    let document = xml::parse(reply, "ErrorResponse")?;
+    let error = child(document.root_element(), "Error")?;
+    text_of(error, "Code").map(str::to_owned)
 }

@@ -233,7 +233,8 @@ fn no_message_has_the_password() {
         "redis://u:secret",
         "redis://u:secret:1",
         "redis://:secret@h/16",
-        "redis://:secret%@h",
+        "redis://:secret@h#0",
+        "redis://:secret@",
         "rediss://:secret@h/x",
         "rdis://:secret@h",
         "redis://h?password=secret",
@@ -253,6 +254,10 @@ fn addresses_have_defaults_and_take_the_password_from_the_environment() {
             r#"[::1]:6379 [b"u", b"variable"] None"#,
         ),
         ("redis://a/b@c@[::1]:7/15", r#"[::1]:7 [b"a/b@c"] Some(15)"#),
+        (
+            "redis://u%40:#?%25%@h/0",
+            r##"h:6379 [b"u@", b"#?%%"] Some(0)"##,
+        ),
     ] {
         let address = Address::parse(text, &SourceTls::default(), &|_| Some("variable".into()));
         let address = address.unwrap().unwrap();
