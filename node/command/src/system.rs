@@ -2,6 +2,7 @@
 //! and the resources of this one (docs/adr/0072).
 
 mod cgroup;
+// Public, so that macOS does not warn of the functions that only Linux calls.
 pub mod proc;
 mod ps;
 
@@ -163,14 +164,14 @@ pub fn peak_resident_bytes() -> Option<u64> {
 pub fn virtual_bytes() -> Option<u64> {
     cfg_select! {
         target_os = "macos" => Some(resources::task()?.ptinfo.pti_virtual_size),
-        _ => Some(proc::Stat::own()?.virtual_bytes),
+        _ => Some(proc::own_stat()?.vsize),
     }
 }
 
 pub fn thread_count() -> Option<u64> {
     cfg_select! {
         target_os = "macos" => resources::task()?.ptinfo.pti_threadnum.try_into().ok(),
-        _ => Some(proc::Stat::own()?.thread_count),
+        _ => proc::own_stat()?.num_threads.try_into().ok(),
     }
 }
 
@@ -178,7 +179,7 @@ pub fn thread_count() -> Option<u64> {
 pub fn start_seconds() -> Option<u64> {
     cfg_select! {
         target_os = "macos" => Some(resources::task()?.pbsd.pbi_start_tvsec),
-        _ => proc::Stat::own()?.start_seconds(),
+        _ => proc::start_seconds(),
     }
 }
 

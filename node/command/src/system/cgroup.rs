@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use procfs_core::process::MountInfo;
+use procfs_core::{FromRead as _, ProcessCGroups};
+
 use super::proc::number_after;
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
@@ -19,15 +22,12 @@ fn lowest_limit(read: ReadFile<'_>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
     let mounts = read(Path::new("/proc/self/mountinfo")).unwrap_or_default();
     let mut limits = Vec::new();
-    for line in groups.lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else {
-            continue;
-        };
-        if !controllers.is_empty() && !has_memory(controllers) {
+    for own in ProcessCGroups::from_read(groups.as_bytes()).ok()? {
+        let is_version_2 = own.controllers.is_empty();
+        if !is_version_2 && !own.controllers.iter().any(|name| name == "memory") {
             continue;
         }
-        let (mount, group) = locate(&mounts, controllers.is_empty(), Path::new(group));
+        let (mount, group) = locate(&mounts, is_version_2, Path::new(&own.pathname));
         for group in group.ancestors() {
             let file = |name: &str| read(&mount.join(group).join(name));
             let numbers = ["memory.max", "memory.high", "memory.limit_in_bytes"]
@@ -45,26 +45,20 @@ fn lowest_limit(read: ReadFile<'_>) -> Option<u64> {
 /// Where a hierarchy is mounted, and the path of `group` below that.
 fn locate<'a>(mounts: &str, is_version_2: bool, group: &'a Path) -> (PathBuf, &'a Path) {
     let found = mounts.lines().find_map(|line| {
-        let (mount, system) = line.split_once(" - ")?;
-        let mut system = system.split(' ');
-        let is_wanted = match (system.next()?, system.nth(1)?) {
-            ("cgroup2", _) => is_version_2,
-            ("cgroup", options) => !is_version_2 && has_memory(options),
+        let mount = MountInfo::from_line(line).ok()?;
+        let is_wanted = match mount.fs_type.as_str() {
+            "cgroup2" => is_version_2,
+            "cgroup" => !is_version_2 && mount.super_options.contains_key("memory"),
             _ => false,
         };
-        let mut mount = mount.split(' ').skip(3).filter(|_| is_wanted);
         // A container may have only its own group mounted, as the root.
-        let (root, point) = (mount.next()?, mount.next()?);
-        Some((PathBuf::from(point), group.strip_prefix(root).ok()?))
+        let below = group.strip_prefix(&mount.root).ok()?;
+        is_wanted.then_some((mount.mount_point, below))
     });
     found.unwrap_or_else(|| {
         let usual = Path::new("/sys/fs/cgroup").join(if is_version_2 { "" } else { "memory" });
         (usual, group.strip_prefix("/").unwrap_or(group))
     })
-}
-
-fn has_memory(list: &str) -> bool {
-    list.split(',').any(|name| name == "memory")
 }
 
 #[cfg(test)]

@@ -5,15 +5,16 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::time::Duration;
 
+use procfs_core::FromRead as _;
+use procfs_core::process::Stat;
 use rustix::io::Errno;
 
 use super::Processes;
 use crate::files;
 
 /// The unit of times in `/proc`, which Linux fixes whatever its timer frequency is.
-const TICK_MILLIS: u64 = 10;
+const TICKS_PER_SECOND: u64 = 100;
 
 /// Far above any of these pages. `/proc/stat` has a line for each processor.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
@@ -25,10 +26,12 @@ pub(super) struct Proc;
 
 impl Processes for Proc {
     fn started(&self, pid: u32) -> io::Result<Option<u64>> {
-        match Stat::of(pid) {
-            Ok(stat) => Ok(stat
+        match page(&format!("/proc/{pid}/stat")) {
+            // The page is empty while the process exits.
+            Ok(page) => Ok(Stat::from_read(page.as_bytes())
+                .ok()
                 .filter(|stat| !matches!(stat.state, 'Z' | 'X'))
-                .map(|stat| stat.start_ticks)),
+                .map(|stat| stat.starttime)),
             // With the second error, the process exited between the open and the read.
             Err(error)
                 if matches!(
@@ -76,46 +79,15 @@ impl Processes for Proc {
     }
 }
 
-/// Fields of `/proc/PID/stat`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stat {
-    /// Such as `R` for running and `Z` for a process that has ended.
-    pub(crate) state: char,
-    pub(crate) thread_count: u64,
-    /// When the process started, in ticks since the boot.
-    pub(crate) start_ticks: u64,
-    pub(crate) virtual_bytes: u64,
+/// The `stat` of this process, unless there is no `/proc`.
+pub fn own_stat() -> Option<Stat> {
+    Stat::from_read(page("/proc/self/stat").ok()?.as_bytes()).ok()
 }
 
-impl Stat {
-    /// That of this process, unless there is no `/proc`.
-    pub(crate) fn own() -> Option<Self> {
-        Self::parse(&page("/proc/self/stat").ok()?)
-    }
-
-    /// That of the process `pid`; `None` if its page is incomplete, as while it ends.
-    pub(crate) fn of(pid: u32) -> io::Result<Option<Self>> {
-        Ok(Self::parse(&page(&format!("/proc/{pid}/stat"))?))
-    }
-
-    /// When the process started, in seconds since the Unix epoch.
-    pub(crate) fn start_seconds(&self) -> Option<u64> {
-        let boot = number_after(&page("/proc/stat").ok()?, "btime ")?;
-        Some(boot + ticks(self.start_ticks).as_secs())
-    }
-
-    fn parse(line: &str) -> Option<Self> {
-        // The name, field 2, may contain spaces and parentheses.
-        let (_, after_name) = line.rsplit_once(')')?;
-        let fields: Vec<&str> = after_name.split_whitespace().collect();
-        let number = |field: usize| fields.get(field - 3)?.parse().ok();
-        Some(Self {
-            state: fields.first()?.chars().next()?,
-            thread_count: number(20)?,
-            start_ticks: number(22)?,
-            virtual_bytes: number(23)?,
-        })
-    }
+/// When this process started, in seconds since the Unix epoch.
+pub fn start_seconds() -> Option<u64> {
+    let boot = number_after(&page("/proc/stat").ok()?, "btime ")?;
+    Some(boot + own_stat()?.starttime / TICKS_PER_SECOND)
 }
 
 /// The memory of this process that is not paged out.
@@ -159,6 +131,7 @@ fn bytes_in(path: &str, label: &str) -> Option<u64> {
     number_after(&page(path).ok()?, label)?.checked_mul(1 << 10)
 }
 
+/// Reads one field. `procfs_core` refuses a whole page that lacks any of the usual fields.
 pub(super) fn number_after(page: &str, label: &str) -> Option<u64> {
     let rest = page.lines().find_map(|line| line.strip_prefix(label))?;
     rest.split_whitespace().next()?.parse().ok()
@@ -167,27 +140,4 @@ pub(super) fn number_after(page: &str, label: &str) -> Option<u64> {
 fn page(path: &str) -> io::Result<String> {
     let bytes = files::read(Path::new(path), PAGE_BYTES_MAX)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-fn ticks(count: u64) -> Duration {
-    Duration::from_millis(count.saturating_mul(TICK_MILLIS))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_with_blanks_and_brackets_does_not_shift_the_fields() {
-        let line = "17 (a) R (b) S 1 17 17 0 -1 4194560 1 2 3 4 1205 3 7 8 20 0 9 0 98765 4096 10";
-        let expected = Stat {
-            state: 'S',
-            thread_count: 9,
-            start_ticks: 98_765,
-            virtual_bytes: 4_096,
-        };
-        assert_eq!(Stat::parse(line), Some(expected));
-        assert_eq!(Stat::parse("17 (cut"), None);
-        assert_eq!(Stat::parse("17 (cut) S 1 2"), None);
-    }
 }
