@@ -1,30 +1,34 @@
 //! Reading the metrics of a node, in the text format of Prometheus.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+
+use prometheus_parse::{Labels, Scrape, Value};
 
 /// One scrape of a node's metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Samples {
-    /// Values by series: the name and labels as they appear in the text.
-    values: BTreeMap<String, f64>,
+    /// The series of each family, by the text of their labels.
+    families: BTreeMap<String, BTreeMap<String, (Labels, f64)>>,
 }
 
 impl Samples {
     /// Parses the text, skipping lines that are not samples.
     pub(crate) fn parse(text: &str) -> Self {
+        // Without the comments, which name the types, each bucket is a sample of its own.
         let lines = text.lines().filter(|line| !line.starts_with('#'));
-        let values = lines.filter_map(|line| {
-            let (series, value) = line.rsplit_once(' ')?;
-            Some((series.to_owned(), value.parse().ok()?))
-        });
-        Self {
-            values: values.collect(),
+        let scrape = Scrape::parse(lines.map(|line| Ok(line.to_owned())));
+        let mut parsed = Self::default();
+        for sample in scrape.expect("lines in memory can be read").samples {
+            if let Value::Untyped(value) = sample.value {
+                let family = parsed.families.entry(sample.metric).or_default();
+                family.insert(sample.labels.to_string(), (sample.labels, value));
+            }
         }
+        parsed
     }
 
     /// The sum of a family over all series whose labels match `wanted`.
-    pub(crate) fn sum(&self, family: &str, wanted: impl Fn(&str) -> bool) -> f64 {
+    pub(crate) fn sum(&self, family: &str, wanted: impl Fn(&Labels) -> bool) -> f64 {
         let series = self.series(family);
         series
             .filter(|(labels, _)| wanted(labels))
@@ -34,28 +38,27 @@ impl Samples {
 
     /// The one value of a family without labels; `None` when it is absent.
     pub(crate) fn value(&self, family: &str) -> Option<f64> {
-        self.values.get(family).copied()
+        Some(self.families.get(family)?.get("")?.1)
     }
 
     /// The increase since `before`. A restarted node counts from 0.
     pub(crate) fn since(&self, before: &Self) -> Self {
-        let values = self.values.iter().map(|(series, value)| {
-            let before = before.value(series).unwrap_or_default();
-            let gained = if *value >= before {
-                value - before
-            } else {
-                *value
-            };
-            (series.clone(), gained)
-        });
-        Self {
-            values: values.collect(),
+        let mut gained = self.clone();
+        for (name, family) in &mut gained.families {
+            let earlier = before.families.get(name);
+            for (labels, (_, value)) in family {
+                let earlier = earlier.and_then(|earlier| earlier.get(labels));
+                if let Some((_, earlier)) = earlier.filter(|(_, earlier)| earlier <= value) {
+                    *value -= earlier;
+                }
+            }
         }
+        gained
     }
 
     /// Whether the node exports this family.
     pub(crate) fn has(&self, family: &str) -> bool {
-        self.series(family).next().is_some()
+        self.families.contains_key(family)
     }
 
     /// The upper bound of the bucket that holds quantile `part` of the series whose labels match
@@ -63,7 +66,7 @@ impl Samples {
     pub(crate) fn quantile(
         &self,
         families: &[&str],
-        wanted: impl Fn(&str) -> bool,
+        wanted: impl Fn(&Labels) -> bool,
         part: f64,
     ) -> Option<f64> {
         let mut buckets: BTreeMap<u64, f64> = BTreeMap::new();
@@ -73,8 +76,7 @@ impl Samples {
             .collect();
         let series = names.iter().flat_map(|name| self.series(name));
         for (labels, count) in series.filter(|(labels, _)| wanted(labels)) {
-            let bound = label(labels, "le")?;
-            let bound: f64 = bound.parse().ok()?;
+            let bound: f64 = labels.get("le")?.parse().ok()?;
             // Positive floats sort in the same order as their bits.
             *buckets.entry(bound.to_bits()).or_default() += count;
         }
@@ -85,24 +87,10 @@ impl Samples {
         found.map(|(bound, _)| f64::from_bits(*bound))
     }
 
-    fn series<'a>(&'a self, family: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
-        let from = self
-            .values
-            .range::<str, _>((Bound::Included(family), Bound::Unbounded));
-        let same = from.take_while(move |(series, _)| series.starts_with(family));
-        same.filter_map(move |(series, value)| {
-            let labels = series.strip_prefix(family)?;
-            (labels.is_empty() || labels.starts_with('{')).then_some((labels, *value))
-        })
+    fn series(&self, family: &str) -> impl Iterator<Item = (&Labels, f64)> {
+        let series = self.families.get(family).into_iter().flatten();
+        series.map(|(_, (labels, value))| (labels, *value))
     }
-}
-
-/// The value of one label in `{name="value",...}`; ours hold no quotes.
-pub(crate) fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
-    let inner = labels.strip_prefix('{')?.strip_suffix('}')?;
-    let mut pairs = inner.split(',').filter_map(|pair| pair.split_once('='));
-    let (_, value) = pairs.find(|(found, _)| *found == name)?;
-    Some(value.trim_matches('"'))
 }
 
 #[cfg(test)]
@@ -115,6 +103,7 @@ requests_total{op=\"put\",status=\"ok\"} 10
 requests_total{op=\"get\",status=\"ok\"} 5
 requests_total_of_others 7
 free_bytes 100
+# TYPE took histogram
 took_bucket{op=\"put\",le=\"0.001\"} 1
 took_bucket{op=\"put\",le=\"0.01\"} 2
 took_bucket{op=\"put\",le=\"+Inf\"} 2
@@ -126,7 +115,7 @@ took_bucket{op=\"get\",le=\"+Inf\"} 0
     #[test]
     fn families_are_summed_by_label() {
         let samples = Samples::parse(BEFORE);
-        let is_put = |labels: &str| label(labels, "op") == Some("put");
+        let is_put = |labels: &Labels| labels.get("op") == Some("put");
         assert!((samples.sum("requests_total", is_put) - 10.0).abs() < 1e-9);
         assert!((samples.sum("requests_total", |_| true) - 15.0).abs() < 1e-9);
         assert_eq!(samples.value("free_bytes"), Some(100.0));

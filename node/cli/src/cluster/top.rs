@@ -17,10 +17,11 @@ use kelp_server::observe::metrics::{
 use kelp_server::observe::reports::ReportKind;
 use kelp_server::observe::{FAILURES, RequestKind};
 use kelp_wire::{Opcode, Status};
+use prometheus_parse::Labels;
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::samples::{Samples, label};
+use super::samples::Samples;
 use super::shard::routing::Routing;
 use crate::base::connection::Target;
 use crate::base::output::print;
@@ -166,14 +167,14 @@ impl Activity {
             (CLIENT_REQUESTS, &durations[..])
         };
         let rate = |kind| per_second(gained.sum(counts.name, |labels| is_of(labels, &[kind])));
-        let p99 = |families: &[&str], wanted: &dyn Fn(&str) -> bool| {
+        let p99 = |families: &[&str], wanted: &dyn Fn(&Labels) -> bool| {
             let seconds = gained.quantile(families, wanted, 0.99);
             seconds.map(|seconds| seconds * 1e3)
         };
         let is_timed =
-            |labels: &str| is_of(labels, &RequestKind::TIMED) || kind_label(labels).is_none();
+            |labels: &Labels| is_of(labels, &RequestKind::TIMED) || kind_label(labels).is_none();
         let errors = |status: Status| {
-            let wanted = |labels: &str| label(labels, "status") == Some(status.name());
+            let wanted = |labels: &Labels| labels.get("status") == Some(status.name());
             let families = [CLIENT_REQUESTS, RESP_FAILURES].into_iter();
             per_second(families.map(|family| gained.sum(family.name, wanted)).sum())
         };
@@ -199,15 +200,15 @@ impl Activity {
 }
 
 /// The kind of the requests in a series, by its label `kind` or `op`.
-fn kind_label(labels: &str) -> Option<&str> {
-    label(labels, "kind").or_else(|| {
-        let name = label(labels, "op")?;
+fn kind_label(labels: &Labels) -> Option<&str> {
+    labels.get("kind").or_else(|| {
+        let name = labels.get("op")?;
         let opcode = Opcode::ALL.into_iter().find(|opcode| opcode.name() == name);
         Some(opcode.map_or(RequestKind::Other, RequestKind::of).label())
     })
 }
 
-fn is_of(labels: &str, kinds: &[RequestKind]) -> bool {
+fn is_of(labels: &Labels, kinds: &[RequestKind]) -> bool {
     let found = kind_label(labels);
     kinds.iter().any(|kind| found == Some(kind.label()))
 }
