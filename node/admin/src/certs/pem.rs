@@ -50,7 +50,7 @@ pub fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>
 
 /// The id of a CA: the start of the SHA-256 of its public key, in hexadecimal.
 pub fn key_id(certificate: &CertificateSummary) -> String {
-    hexadecimal(&Sha256::digest(&certificate.public_key)[..KEY_ID_BYTES])
+    hex::encode(&Sha256::digest(&certificate.public_key)[..KEY_ID_BYTES])
 }
 
 /// Reads a serial number as OpenSSL, Vault and Kelp print it: hexadecimal, perhaps with separators.
@@ -59,29 +59,17 @@ pub fn parse_serial(text: &str) -> Result<Vec<u8>, String> {
         .trim()
         .trim_start_matches("serial=")
         .trim_start_matches("0x");
-    let letters = bare.chars().filter(|letter| !matches!(letter, ':' | '-'));
-    let digits: Option<Vec<u8>> = letters
-        .map(|letter| letter.to_digit(16)?.try_into().ok())
-        .collect();
-    let digits = digits.filter(|digits| (1..=2 * SERIAL_BYTES_MAX).contains(&digits.len()));
-    let digits = digits.ok_or_else(|| {
+    let digits = bare.replace([':', '-'], "");
+    let padding = "0".repeat(digits.len() % 2);
+    let bytes = hex::decode(padding + &digits).ok();
+    let bytes = bytes.filter(|bytes| (1..=SERIAL_BYTES_MAX).contains(&bytes.len()));
+    let bytes = bytes.ok_or_else(|| {
         format!(
             "a serial number has 1 to {} hexadecimal digits",
             2 * SERIAL_BYTES_MAX
         )
     })?;
-    let pairs = digits.rchunks(2).rev();
-    let bytes: Vec<u8> = pairs
-        .map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit))
-        .collect();
     Ok(without_leading_zeros(&bytes).to_vec())
-}
-
-pub fn hexadecimal(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
 }
 
 #[cfg(test)]
@@ -113,7 +101,7 @@ mod tests {
             serial in prop::collection::vec(any::<u8>(), 1..=SERIAL_BYTES_MAX),
             other: String,
         ) {
-            prop_assert_eq!(parse_serial(&hexadecimal(&serial)).unwrap(), without_leading_zeros(&serial));
+            prop_assert_eq!(parse_serial(&hex::encode(&serial)).unwrap(), without_leading_zeros(&serial));
             let _ = parse_serial(&other);
         }
     }

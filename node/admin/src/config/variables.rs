@@ -48,7 +48,7 @@ pub(crate) fn misspelling(variable: &str, value: &str) -> Option<String> {
     }
     let ranked = known.iter().filter_map(|known| {
         let option = known.strip_prefix(PREFIX)?;
-        let slips = edit_distance(&name.replace('_', ""), &option.replace('_', ""));
+        let slips = strsim::osa_distance(&name.replace('_', ""), &option.replace('_', ""));
         let is_slip = slips <= 1 + usize::from(option.len() >= TWO_SLIPS_LENGTH_MIN);
         (is_slip || shares_words(name, option)).then_some((slips, known))
     });
@@ -75,26 +75,6 @@ fn is_service_link(name: &str, value: &str) -> bool {
 fn shares_words(name: &str, option: &str) -> bool {
     let has = |word: &str| name.split('_').any(|own| own == word);
     option.split('_').all(has) || name.starts_with(option) || option.split('_').next() == Some(name)
-}
-
-/// The fewest letters to insert, remove, change, or swap with a neighbour.
-fn edit_distance(typed: &str, meant: &str) -> usize {
-    let (typed, meant) = (typed.as_bytes(), meant.as_bytes());
-    // The row and column of a cell are the lengths of the prefixes that it compares.
-    let mut rows: Vec<Vec<usize>> = vec![(0..=meant.len()).collect()];
-    for (row, letter) in typed.iter().enumerate() {
-        let mut next = vec![row + 1];
-        for (column, wanted) in meant.iter().enumerate() {
-            let changed = rows[row][column] + usize::from(letter != wanted);
-            let mut count = changed.min(rows[row][column + 1].min(next[column]) + 1);
-            if row > 0 && column > 0 && (typed[row - 1], meant[column - 1]) == (*wanted, *letter) {
-                count = count.min(rows[row - 1][column - 1] + 1);
-            }
-            next.push(count);
-        }
-        rows.push(next);
-    }
-    rows[typed.len()][meant.len()]
 }
 
 #[cfg(test)]

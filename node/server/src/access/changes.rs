@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_admin::certs::pem::hexadecimal;
 use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use kelp_seams::ColdSort;
@@ -301,7 +300,7 @@ impl Access {
 
     /// Adds a password of 256 random bits to `edit`, and returns it.
     pub(crate) fn generate_password(&self, edit: &mut UserEdit) -> String {
-        let password = hexadecimal(&self.random::<32>());
+        let password = hex::encode(self.random::<32>());
         edit.add_generated(&password);
         password
     }

@@ -303,13 +303,10 @@ fn remove_password(user: &mut User, number: Option<u32>) -> Result<(), String> {
     Ok(())
 }
 
-fn parse_digest(hex: &str) -> Option<PasswordDigest> {
-    let is_hex = hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit());
+fn parse_digest(digits: &str) -> Option<PasswordDigest> {
     let mut digest = [0; 32];
-    for (at, byte) in digest.iter_mut().enumerate().filter(|_| is_hex) {
-        *byte = u8::from_str_radix(&hex[2 * at..][..2], 16).ok()?;
-    }
-    is_hex.then_some(PasswordDigest(digest))
+    hex::decode_to_slice(digits, &mut digest).ok()?;
+    Some(PasswordDigest(digest))
 }
 
 fn parse_certificate(name: &[u8]) -> Result<String, String> {

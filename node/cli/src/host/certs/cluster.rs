@@ -153,7 +153,7 @@ fn revocation(which: &str, force: bool) -> Result<CertsRequest, Failure> {
         return Err(failure.hint("write a short serial number with 0x before it, or with colons"));
     };
     Ok(CertsRequest::Revoke {
-        serial: pem::hexadecimal(&serial),
+        serial: hex::encode(&serial),
         not_after_ms,
         force,
     })

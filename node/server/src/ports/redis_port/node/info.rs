@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kelp_admin::certs::pem::hexadecimal;
 use kelp_admin::lock::lock;
 use kelp_raft::Role;
 use kelp_redis::Reply;
@@ -173,7 +172,7 @@ fn server(context: &RedisContext, mode: &str, listener: SocketAddr) -> Vec<Strin
         os: std::env::consts::OS,
         arch_bits: usize::BITS,
         process_id: std::process::id(),
-        run_id: hexadecimal(&run[..20]),
+        run_id: hex::encode(&run[..20]),
         tcp_port: listener.port(),
         server_time_usec: port.clock.wall().get().saturating_mul(1_000),
         uptime_in_seconds: uptime,

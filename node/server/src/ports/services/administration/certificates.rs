@@ -213,7 +213,7 @@ impl Session<'_> {
             self.check_unneeded(&self.snapshot.with_decisions(decisions), false)
                 .await?;
         }
-        let description = format!("certs revoke {}", pem::hexadecimal(&revocation.serial));
+        let description = format!("certs revoke {}", hex::encode(&revocation.serial));
         self.change(&description, AccessChange::Revoke(revocation))
             .await
     }
@@ -301,7 +301,7 @@ impl Session<'_> {
         };
         let described = chain.and_then(|chain| {
             let leaf = summarize_der(&chain[0])?;
-            member.serial = Some(pem::hexadecimal(&leaf.serial_bytes));
+            member.serial = Some(hex::encode(&leaf.serial_bytes));
             member.not_after_ms = Some(leaf.not_after.get());
             let verified = self
                 .snapshot

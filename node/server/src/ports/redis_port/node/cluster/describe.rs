@@ -1,6 +1,5 @@
 //! The replies that describe the nodes: CLUSTER SLOTS, SHARDS, NODES and INFO.
 
-use kelp_admin::certs::pem::hexadecimal;
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_state::NodeId;
@@ -91,7 +90,7 @@ async fn live_shards(context: &RedisContext) -> Result<Vec<Shard>> {
 /// Forty hexadecimal digits that survive restarts.
 pub(crate) fn cluster_id_of(context: &RedisContext, node: NodeId) -> String {
     let digest = Sha256::digest(format!("{} {node}", context.port.cluster));
-    hexadecimal(&digest[..20])
+    hex::encode(&digest[..20])
 }
 
 /// Replaces the lines of INFO that depend on the port.

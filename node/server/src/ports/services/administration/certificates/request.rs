@@ -1,6 +1,5 @@
 //! The JSON of requests about certificates, and of their reply. Format: `docs/formats/certificates.md`.
 
-use kelp_admin::certs::pem;
 use kelp_state::access::Revocation;
 use serde::{Deserialize, Serialize};
 
@@ -113,7 +112,7 @@ pub struct RevokedInfo {
 impl RevokedInfo {
     pub(super) fn of(revocation: &Revocation) -> Self {
         Self {
-            serial: pem::hexadecimal(&revocation.serial),
+            serial: hex::encode(&revocation.serial),
             not_after_ms: Some(revocation.not_after).filter(|time| *time != u64::MAX),
         }
     }
