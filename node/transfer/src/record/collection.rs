@@ -123,13 +123,6 @@ impl Part {
 }
 
 fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> {
-    let claim = |group: &[u8], owner: &[u8], rest: &[&[u8]]| {
-        [
-            command(&[b"XCLAIM", key, group, owner, b"0"]),
-            command(rest),
-        ]
-        .concat()
-    };
     Some(match (tag, rest) {
         (b"entry", [id, _, _, ..]) if id.first()?.is_ascii_digit() => {
             [&command(&[b"XADD", key]), rest].concat()
@@ -146,34 +139,58 @@ fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> 
         (b"group", [name, last, read]) => {
             command(&[b"XGROUP", b"CREATE", key, name, last, b"ENTRIESREAD", read])
         }
-        (b"consumer", [group, name, seen, active]) => {
-            claim(group, name, &[b"CONSUMERTIMES", seen, active])
-        }
+        (b"consumer", [group, name, seen, active]) => command(&[
+            b"XCLAIM",
+            key,
+            group,
+            name,
+            b"0",
+            b"CONSUMERTIMES",
+            seen,
+            active,
+        ]),
         (b"consumer", [group, name]) => command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
         (b"pending", [group, owner, id, count, time]) => {
-            let options: [&[u8]; 7] = [
-                id,
-                b"RETRYCOUNT",
-                count,
-                b"TIME",
-                time,
-                b"FORCE",
-                b"DELETED",
-            ];
-            claim(group, owner, &options)
+            pending_command(key, group, id, count, Delivery::At { owner, time })
         }
-        (b"pending", [group, owner, id, count]) => claim(
-            group,
-            owner,
-            &[id, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"],
-        ),
+        (b"pending", [group, owner, id, count]) => {
+            pending_command(key, group, id, count, Delivery::Now { owner })
+        }
         (b"idempotence", [seconds, size]) => limits_command(key, seconds, size),
         (b"message", [producer, id, entry]) => message_command(key, producer, id, entry),
         (b"released", [group, id, count]) => {
-            claim(group, b"", &[id, b"RETRYCOUNT", count, b"RELEASED"])
+            pending_command(key, group, id, count, Delivery::Released)
         }
         _ => return None,
     })
+}
+
+/// The last delivery of a pending entry.
+#[derive(Clone, Copy)]
+pub(crate) enum Delivery<'a> {
+    /// At a Unix time in milliseconds. The entry may have been deleted since.
+    At { owner: &'a [u8], time: &'a [u8] },
+    /// At the time of the import, because the record has no time.
+    Now { owner: &'a [u8] },
+    /// XNACK has released the entry, so it has no owner.
+    Released,
+}
+
+/// Makes the entry `id` pending in `group`, after `count` deliveries.
+pub(crate) fn pending_command(
+    key: &[u8],
+    group: &[u8],
+    id: &[u8],
+    count: &[u8],
+    delivery: Delivery<'_>,
+) -> Vec<Bytes> {
+    let (owner, options): (&[u8], &[&[u8]]) = match delivery {
+        Delivery::At { owner, time } => (owner, &[b"TIME", time, b"FORCE", b"DELETED"]),
+        Delivery::Now { owner } => (owner, &[b"FORCE", b"JUSTID"]),
+        Delivery::Released => (b"", &[b"RELEASED"]),
+    };
+    let claim: [&[u8]; _] = [b"XCLAIM", key, group, owner, b"0", id, b"RETRYCOUNT", count];
+    command(&[&claim[..], options].concat())
 }
 
 /// Sets the limits of IDMP.

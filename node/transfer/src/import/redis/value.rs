@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kelp_redis::rdb::{Element, encode_payload};
-use kelp_redis::{ConsumerImage, Kind, PendingImage, StreamId};
+use kelp_redis::{ConsumerImage, Kind};
 use kelp_wire::VALUE_BYTES_MAX;
 
 use super::Result;
@@ -10,7 +10,7 @@ use super::expiry::expire_field;
 use super::importer::Importer;
 use super::server::{BATCH_BYTES, Command, command};
 use super::sizes::{command_excess, element_excess, string_pieces};
-use crate::record::collection::{limits_command, message_command};
+use crate::record::collection::{Delivery, limits_command, message_command, pending_command};
 
 /// Where a value is written.
 pub(super) struct Destination {
@@ -40,8 +40,6 @@ pub(super) struct ValueWriter<'a> {
     is_split: bool,
     group: Bytes,
     consumer: Bytes,
-    /// The entries of a stream that were written, in order.
-    entry_ids: Vec<StreamId>,
     /// Why Kelp cannot hold the value.
     pub(super) excess: Option<String>,
 }
@@ -57,7 +55,6 @@ impl<'a> ValueWriter<'a> {
             is_split: false,
             group: Bytes::new(),
             consumer: Bytes::new(),
-            entry_ids: Vec::new(),
             excess: None,
         }
     }
@@ -159,7 +156,6 @@ impl<'a> ValueWriter<'a> {
                     add.extend([field, value]);
                 }
                 Element::Entry(id, fields) => {
-                    self.entry_ids.push(id);
                     others.push([command![name, key(), id.to_string()], fields].concat());
                 }
                 Element::Counters {
@@ -209,43 +205,19 @@ impl<'a> ValueWriter<'a> {
                 }
                 command!["XGROUP", "CREATECONSUMER", key, group, name]
             }
-            Element::Pending(entry) if entry.is_released(&self.consumer) => {
+            Element::Pending(entry) => {
                 let (id, count) = (entry.id.to_string(), entry.delivery_count.to_string());
-                command![
-                    "XCLAIM",
-                    key,
-                    group,
-                    "",
-                    "0",
-                    id,
-                    "RETRYCOUNT",
-                    count,
-                    "RELEASED"
-                ]
-            }
-            Element::Pending(PendingImage {
-                id,
-                delivered_at,
-                delivery_count,
-            }) => command![
-                "XCLAIM",
-                key,
-                group,
-                self.consumer.clone(),
-                "0",
-                id.to_string(),
-                "TIME",
-                delivered_at.to_string(),
-                "RETRYCOUNT",
-                delivery_count.to_string(),
-                "FORCE",
-                // A cluster below feature version 17 refuses DELETED.
-                if self.entry_ids.binary_search(&id).is_ok() {
-                    "JUSTID"
+                let time = entry.delivered_at.to_string();
+                let delivery = if entry.is_released(&self.consumer) {
+                    Delivery::Released
                 } else {
-                    "DELETED"
-                },
-            ],
+                    Delivery::At {
+                        owner: &self.consumer,
+                        time: time.as_bytes(),
+                    }
+                };
+                pending_command(&key, &group, id.as_bytes(), count.as_bytes(), delivery)
+            }
             _ => return None,
         })
     }
