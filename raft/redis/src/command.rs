@@ -11,6 +11,7 @@ use crate::keys::staging::ResultSource;
 use crate::keys::transfer::Verb;
 use crate::own::KeyRange;
 use crate::route::{DirectCommand, NodeCommand, Opcode, Pop, Route, TransactionCommand};
+use crate::rules::Rule;
 use crate::table::{Flag, Spec};
 use crate::{Context, Reply, Result, arguments};
 
@@ -42,8 +43,13 @@ pub(crate) struct Extras {
     pub(crate) compares_revision: Option<fn(&[Bytes]) -> bool>,
     /// Whether a call has an option that needs [`crate::COSTS_FEATURES`].
     pub(crate) has_option_of_19: Option<fn(&[Bytes]) -> bool>,
-    /// Whether a call has an option that needs [`crate::MIGRATION_FEATURES`].
-    pub(crate) has_option_of_23: Option<fn(&[Bytes]) -> bool>,
+    /// Without this rule, apply and scripts do not know the command.
+    pub(crate) rule: Option<Rule>,
+    /// Without this rule, scripts do not see the command.
+    pub(crate) script_rule: Option<Rule>,
+    /// The rule of an option, and whether a call has that option. A node refuses such a call until
+    /// the cluster has the rule. The handler tests the rule itself.
+    pub(crate) option_rule: Option<(Rule, HasOption)>,
     /// The keys that a call reads, all of which need read access.
     pub(crate) covered_range: Option<CoveredRange>,
     /// What scripts run in the place of a node's command. It is part of the log format.
@@ -79,6 +85,8 @@ pub enum Staging {
 pub(crate) type RemovalStep =
     fn(&mut Context<'_>, &[Bytes], u64) -> Result<ControlFlow<Reply, u64>>;
 
+type HasOption = fn(&[Bytes]) -> bool;
+
 type CoveredRange = fn(&[Bytes]) -> Option<KeyRange>;
 
 /// A function of the state and of a command's name and arguments.
@@ -89,7 +97,9 @@ impl Extras {
         has_option_of_0_3: None,
         compares_revision: None,
         has_option_of_19: None,
-        has_option_of_23: None,
+        rule: None,
+        script_rule: None,
+        option_rule: None,
         covered_range: None,
         in_script: None,
         declares_no_writes: None,
@@ -126,14 +136,6 @@ pub enum Group {
 /// Like [`Flag`], for what Redis clients do not see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Property {
-    /// Apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
-    NewIn0_3,
-    /// Scripts see it only from [`crate::RELEASE_0_3_FEATURES`] on.
-    NewInScriptsIn0_3,
-    /// Apply and scripts know it only from [`crate::OWN_COMMANDS_FEATURES`] on.
-    NewInVersion13,
-    /// Apply and scripts know it only from [`crate::MIGRATION_FEATURES`] on.
-    NewInVersion23,
     /// A transaction refuses it, because it would not see the transaction's state.
     OutsideTransactions,
     /// Its reply shows the table itself, which may differ between the versions of replicas.

@@ -6,7 +6,7 @@ use crate::arguments::is;
 use crate::route::NodeCommand::{AllNodes, Client, Connection};
 use crate::route::{AllNodesCommand, ClientCommand, ConnectionCommand, DirectCommand};
 use crate::table::{commands, help};
-use crate::{Context, Error, Reply, Result, arguments};
+use crate::{Context, Error, Reply, Result, Rules, arguments};
 
 commands! {
     Connection:
@@ -29,9 +29,9 @@ commands! {
     "client|info" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Info)), "6.2.0"
         "Describes the connection.";
     "client|kill" -3 [Admin NoScript Loading; AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientKill)), "2.4.0"
-        "Closes connections, on any node." { has_option_of_23: kills_by_new_filter };
+        "Closes connections, on any node." { option_rule: (Rules::has_valkey_client_filters, kills_by_valkey_filter) };
     "client|list" -2 [Admin NoScript Loading; KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientList)), "2.4.0"
-        "Describes the connections of all nodes." { has_option_of_23: lists_by_new_filter };
+        "Describes the connections of all nodes." { option_rule: (Rules::has_valkey_client_filters, lists_by_valkey_filter) };
     "client|no-evict" 3 [Admin NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoEvict)), "7.0.0"
         "Sets a flag that CLIENT LIST shows.";
     "client|no-touch" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoTouch)), "7.2.0"
@@ -88,17 +88,17 @@ pub(crate) mod transactions {
 
 /// Whether a CLIENT KILL has more than the filters of Redis. An older node would refuse it, after
 /// the others have closed their connections.
-fn kills_by_new_filter(arguments: &[Bytes]) -> bool {
+fn kills_by_valkey_filter(arguments: &[Bytes]) -> bool {
     const NAMES: [&str; 7] = ["id", "type", "addr", "laddr", "user", "maxage", "skipme"];
-    let is_old = |filter: &[Bytes]| {
+    let is_of_redis = |filter: &[Bytes]| {
         matches!(filter, [name, value]
-            if NAMES.iter().any(|old| is(name, old)) && !(is(name, "type") && is(value, "primary")))
+            if NAMES.iter().any(|own| is(name, own)) && !(is(name, "type") && is(value, "primary")))
     };
-    arguments.len() > 3 && !arguments[2..].chunks(2).all(is_old)
+    arguments.len() > 3 && !arguments[2..].chunks(2).all(is_of_redis)
 }
 
-/// Like `kills_by_new_filter`, for CLIENT LIST.
-fn lists_by_new_filter(arguments: &[Bytes]) -> bool {
+/// Like `kills_by_valkey_filter`, for CLIENT LIST.
+fn lists_by_valkey_filter(arguments: &[Bytes]) -> bool {
     match &arguments[2..] {
         [] | [_] => false,
         [name, value] if is(name, "type") => is(value, "primary"),

@@ -24,9 +24,7 @@ use crate::command::Command;
 use crate::script::{CallLog, RecentPrograms};
 use crate::shard::SlotCheck;
 use crate::table::{Flag, Handler, Spec};
-use crate::{
-    Class, Deadline, Error, Event, MIGRATION_FEATURES, Overlay, Reply, Request, Result, Store,
-};
+use crate::{Class, Deadline, Error, Event, Overlay, Reply, Request, Result, Rules, Store};
 
 use budget::Budget;
 use effects::{ChangeEvents, Effects, check_records};
@@ -55,8 +53,8 @@ pub struct Context<'a> {
     store: &'a dyn Store,
     overlay: &'a mut Overlay,
     pub(crate) environment: Environment,
-    /// The cluster's feature version.
-    pub(crate) features: u32,
+    /// Those of the cluster's feature version.
+    pub(crate) rules: Rules,
     /// The user whose ids KELP.ONCE sees.
     pub(crate) user_id: u32,
     pub(crate) database: u8,
@@ -107,7 +105,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: MIGRATION_FEATURES,
+            rules: Rules::NEWEST,
             user_id: 0,
             database,
             version: RespVersion::V2,
@@ -134,12 +132,12 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Behaves as at feature version `features`, which apply must set. The default is the newest:
+    /// Sets the rules, which apply must do. The default is the newest:
     /// the result of a read is not replicated, so it need not equal that of an older binary.
     #[must_use]
     #[inline]
-    pub fn at_features(mut self, features: u32) -> Self {
-        self.features = features;
+    pub fn with_rules(mut self, rules: Rules) -> Self {
+        self.rules = rules;
         self
     }
 
@@ -176,19 +174,13 @@ impl<'a> Context<'a> {
         self
     }
 
-    /// Whether the cluster has reached feature version `features`.
-    #[inline]
-    pub fn has_features(&self, features: u32) -> bool {
-        self.features >= features
-    }
-
     /// Fails as for an unknown command, if the feature version is too low for this one.
     #[inline]
     pub(crate) fn check_known(&self, command: &[Bytes]) -> Result<()> {
-        if self.has_features(MIGRATION_FEATURES) {
+        if self.rules.are_all() {
             return Ok(());
         }
-        Command::unknown_at(command, self.features).map_or(Ok(()), Err)
+        Command::unknown_under(command, self.rules).map_or(Ok(()), Err)
     }
 
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and

@@ -14,7 +14,7 @@
 //! - A result depends only on the request, the [`Environment`] and the store's contents. There is no
 //!   clock, socket, thread or hash map order here.
 //! - Writes, replies and work charges are part of the log format. Changing one of them needs a new
-//!   feature version.
+//!   feature version, and a rule in [`Rules`].
 //! - All work is charged to a budget, which bounds time and memory.
 
 #![expect(
@@ -51,6 +51,7 @@ pub mod rdb;
 mod reply;
 mod request;
 pub mod route;
+mod rules;
 mod scan_cache;
 mod script;
 pub mod segments;
@@ -89,6 +90,7 @@ pub use lookups::Lookups;
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;
 pub use request::{Request, Watch};
+pub use rules::Rules;
 pub use scan_cache::ScanCache;
 pub use script::{ScriptCalls, declares_no_writes, reply_if_in_effect, script_name};
 pub use settings::Settings;

@@ -12,17 +12,17 @@ use bytes::Bytes;
 
 use crate::route::{DirectCommand, NodeCommand};
 use crate::table::commands;
-use crate::{Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result, Rules};
 
 commands! {
     Generic:
     "kelp.changes" -2 [ReadOnly NoScript Blocking; OutsideTransactions] NoKey, Node(NodeCommand::Changes), "7.2.0"
         "Returns the changes of keys with a prefix after a revision." { covered_range: changes::covered_range };
-    "kelp.forget" 1 [Write Internal; NewInVersion13] NoKey, Log => once::forget, "7.2.0" "Deletes the old replies of KELP.ONCE.";
-    "kelp.get" 2 [ReadOnly Fast; NewInVersion13] OneKey: Read, View => get, "7.2.0"
-        "Returns the value, the revision and the type of a key.";
-    "kelp.once" -3 [Write NoScript; WrapsCommand NewInVersion13] Found(once::keys): Write, Direct(DirectCommand::Once) => once::execute, "7.2.0"
-        "Executes a write once, however often it is sent.";
+    "kelp.forget" 1 [Write Internal] NoKey, Log => once::forget, "7.2.0" "Deletes the old replies of KELP.ONCE." { rule: Rules::has_kelp_once };
+    "kelp.get" 2 [ReadOnly Fast] OneKey: Read, View => get, "7.2.0"
+        "Returns the value, the revision and the type of a key." { rule: Rules::has_revision_commands };
+    "kelp.once" -3 [Write NoScript; WrapsCommand] Found(once::keys): Write, Direct(DirectCommand::Once) => once::execute, "7.2.0"
+        "Executes a write once, however often it is sent." { rule: Rules::has_kelp_once };
     "kelp.range" -3 [ReadOnly NoScript; OutsideTransactions] NoKey, Node(NodeCommand::Range), "7.2.0"
         "Returns a page of keys in order, with their revisions." { covered_range: range::covered_range };
 }

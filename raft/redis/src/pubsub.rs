@@ -7,7 +7,7 @@ use crate::route::NodeCommand::{AllNodes, Subscribe, Unsubscribe};
 use crate::route::{AllNodesCommand, DirectCommand};
 use crate::subscribers::Topic;
 use crate::table::{commands, help};
-use crate::{Context, EXACT_FEATURES, Event, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
+use crate::{Context, Event, Reply, Result, Rules, subscribers};
 
 commands! {
     PubSub:
@@ -25,12 +25,12 @@ commands! {
         "Lists the channels with subscribers.";
     "pubsub|numpat" 2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::PatternCount)), "2.8.0"
         "Counts the distinct patterns.";
-    "pubsub|numsub" -2 [PubSub Loading; NewInScriptsIn0_3] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Channel))), "2.8.0"
-        "Counts the subscribers of channels." { in_script: subscribers::numsub };
+    "pubsub|numsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Channel))), "2.8.0"
+        "Counts the subscribers of channels." { in_script: subscribers::numsub, script_rule: Rules::counts_subscribers };
     "pubsub|shardchannels" -2 [PubSub Loading; OneOptionalArgument] NoKey, Node(AllNodes(AllNodesCommand::Channels(Topic::Shard))), "7.0.0"
         "Lists the shard channels with subscribers.";
-    "pubsub|shardnumsub" -2 [PubSub Loading; NewInScriptsIn0_3] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Shard))), "7.0.0"
-        "Counts the subscribers of shard channels." { in_script: subscribers::numsub };
+    "pubsub|shardnumsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Shard))), "7.0.0"
+        "Counts the subscribers of shard channels." { in_script: subscribers::numsub, script_rule: Rules::counts_subscribers };
     "punsubscribe" -1 [PubSub NoScript Loading] NoKey, Node(Unsubscribe(Topic::Pattern)), "2.0.0"
         "Ends pattern subscriptions.";
     "spublish" 3 [PubSub Fast MayWrite; AffectsOthers] OneKey: Channel, Direct(DirectCommand::Publish(Topic::Shard)) => publish(Topic::Shard), "7.0.0"
@@ -46,14 +46,14 @@ commands! {
 }
 
 fn publish(context: &mut Context<'_>, arguments: &[Bytes], topic: Topic) -> Result<Reply> {
-    if context.has_features(EXACT_FEATURES) {
+    if context.rules.reserves_sentinel_channels() {
         check_unreserved(&arguments[1])?;
     }
     // Copies, so that a queued message does not retain the whole request.
     let [channel, payload] = [1, 2].map(|at| Bytes::copy_from_slice(&arguments[at]));
     context.charge(3 * (channel.len() + payload.len()) as u64)?;
     let is_sharded = topic == Topic::Shard;
-    let count = if context.has_features(RELEASE_0_3_FEATURES) {
+    let count = if context.rules.counts_subscribers() {
         subscribers::receivers(context, &channel, is_sharded)?
     } else {
         0

@@ -24,7 +24,7 @@ use crate::arguments::{integer, is, shown};
 use crate::command::Command;
 use crate::route::DirectCommand;
 use crate::table::{commands, help};
-use crate::{Context, Environment, Error, Overlay, Reply, Result, Store};
+use crate::{Context, Environment, Error, Overlay, Reply, Result, Rules, Store};
 use api::Access;
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
@@ -86,8 +86,8 @@ commands! {
         "Returns NOTBUSY, because the step limit ends a long script.";
     "script|load" 3 [NoScript MayWrite] NoKey, ViewThenLog => load, "2.6.0"
         "Stores a script until SCRIPT FLUSH, and returns its SHA-1.";
-    "script|show" 3 [NoScript; NewInVersion23] NoKey, View => show, "8.0.0"
-        "Returns the source of a stored script.";
+    "script|show" 3 [NoScript] NoKey, View => show, "8.0.0"
+        "Returns the source of a stored script." { rule: Rules::has_script_show };
 }
 
 /// Whether the command is SCRIPT, or calls a script or function with the flag `no-writes`.

@@ -14,7 +14,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::layout::{element_prefix, join, prefix_span, put_varint, take_varint};
-use crate::{COSTS_FEATURES, Context, Deadline, Direction, Error, Result, Row, Span, Store};
+use crate::{Context, Deadline, Direction, Error, Result, Row, Rules, Span, Store};
 pub(crate) use editor::{Editor, replace};
 pub(crate) use text::Text;
 
@@ -24,19 +24,19 @@ pub const RECORD_KIND: u8 = 7;
 /// As much as a block of the engine.
 pub const SEGMENT_BYTES: usize = 4 << 10;
 
-/// [`whole_bytes_max`] below feature version 19.
+/// The highest [`whole_bytes_max`] under any rules.
 pub const WHOLE_BYTES_MAX: usize = 64 << 10;
 
 /// A string up to this length stays in its record, where GET needs one lookup.
-pub const fn whole_bytes_max(features: u32) -> usize {
-    if features < COSTS_FEATURES {
-        WHOLE_BYTES_MAX
-    } else {
+pub const fn whole_bytes_max(rules: Rules) -> usize {
+    if rules.splits_medium_strings() {
         2 * SEGMENT_BYTES
+    } else {
+        WHOLE_BYTES_MAX
     }
 }
 
-/// From feature version 19, the id of each string that goes into segments. It overwrites the rows that
+/// With `Rules::shares_segment_id`, the id of each string that goes into segments. It overwrites the rows that
 /// a put has left of the one before, so a key has at most one dead copy. No revision is 0.
 const SHARED_ID: u64 = 0;
 
@@ -78,7 +78,7 @@ impl Segments {
             length,
             edited_at: revision,
         };
-        if context.has_features(COSTS_FEATURES) {
+        if context.rules.shares_segment_id() {
             segments.id = SHARED_ID;
             segments.discard(context, key)?;
         }

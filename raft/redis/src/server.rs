@@ -9,7 +9,7 @@ use crate::layout::{Global, join};
 use crate::route::NodeCommand::{Connection, Server, Slow};
 use crate::route::{ConnectionCommand, ServerCommand, SlowCommand};
 use crate::table::{commands, help};
-use crate::{Context, Error, Reply, Result, script};
+use crate::{Context, Error, Reply, Result, Rules, script};
 
 commands! {
     Server:
@@ -41,8 +41,8 @@ commands! {
         "Resets this node's counters in INFO.";
     "config|set" -4 [Admin NoScript; AffectsOthers] NoKey, Node(Server(ServerCommand::ConfigSet)), "2.0.0"
         "Sets parameters.";
-    "info" -1 [Loading Dangerous; Free NewInScriptsIn0_3] NoKey, Node(Server(ServerCommand::Info)), "1.0.0"
-        "Describes this node." { in_script: script::info::info };
+    "info" -1 [Loading Dangerous; Free] NoKey, Node(Server(ServerCommand::Info)), "1.0.0"
+        "Describes this node." { in_script: script::info::info, script_rule: Rules::has_info_in_scripts };
     "kelp.configure" -3 [Write Internal] NoKey, Log => configure, "7.2.0"
         "Changes replicated settings." { right_of: "config|set" };
     "kelp.put-back" -4 [Write Internal] NoKey, Log => put_back, "7.2.0"

@@ -16,9 +16,9 @@ use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    COSTS_FEATURES, Context, Error, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES,
-    RELEASE_0_3_FEATURES, Reply, Result, acl, cluster, connection, eviction, keys, own, pubsub,
-    rdb, script, sentinel, server, sort, types,
+    COSTS_FEATURES, Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result,
+    Rules, acl, cluster, connection, eviction, keys, own, pubsub, rdb, script, sentinel, server,
+    sort, types,
 };
 
 pub(crate) use rows::commands;
@@ -142,50 +142,27 @@ impl Spec {
         self.command().is(Property::DescribesTable)
     }
 
-    /// Whether apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
-    pub fn is_new_in_0_3(&self) -> bool {
-        self.command().is(Property::NewIn0_3)
-    }
-
-    /// Whether the command or one of its options needs [`crate::RELEASE_0_3_FEATURES`]. The arity
-    /// was checked.
-    pub(crate) fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
-        let has_option = self.command().extras.has_option_of_0_3;
-        self.is_new_in_0_3() || has_option.is_some_and(|has_option| has_option(arguments))
-    }
-
-    /// The feature version from which apply knows its name; 0 for a command of release 0.2.0.
-    pub(crate) fn first_features(&self) -> u32 {
-        match self.command() {
-            command if command.is(Property::NewInVersion23) => MIGRATION_FEATURES,
-            command if command.is(Property::NewInVersion13) => OWN_COMMANDS_FEATURES,
-            command if command.is(Property::NewIn0_3) => RELEASE_0_3_FEATURES,
-            _ => 0,
-        }
+    /// Whether apply knows its name under `rules`.
+    pub fn is_known(&self, rules: Rules) -> bool {
+        self.command().extras.rule.is_none_or(|rule| rule(rules))
     }
 
     /// The feature version from which apply knows the command with these options; 0 if release
     /// 0.2.0 does. The arity was checked.
     pub fn needed_features(&self, arguments: &[Bytes]) -> u32 {
+        let extras = &self.command().extras;
+        let by_name = extras.rule.map_or(0, Rules::first_version_with);
         if let Some((wrapped, arguments)) = self.command().wrapped(arguments) {
-            return wrapped
-                .needed_features(arguments)
-                .max(self.first_features());
+            return wrapped.needed_features(arguments).max(by_name);
         }
-        let has_option = self.command().extras.has_option_of_23;
-        if has_option.is_some_and(|has_option| has_option(arguments)) {
-            return MIGRATION_FEATURES;
+        let has = |option: Option<fn(&[Bytes]) -> bool>| option.is_some_and(|has| has(arguments));
+        match extras.option_rule {
+            Some((rule, has_option)) if has_option(arguments) => Rules::first_version_with(rule),
+            _ if has(extras.has_option_of_19) => COSTS_FEATURES,
+            _ if has(extras.compares_revision) => OWN_COMMANDS_FEATURES,
+            _ if has(extras.has_option_of_0_3) => RELEASE_0_3_FEATURES,
+            _ => by_name,
         }
-        let has_option = self.command().extras.has_option_of_19;
-        if has_option.is_some_and(|has_option| has_option(arguments)) {
-            return COSTS_FEATURES;
-        }
-        let compares = self.command().extras.compares_revision;
-        if compares.is_some_and(|compares| compares(arguments)) {
-            return OWN_COMMANDS_FEATURES;
-        }
-        let by_options = u32::from(self.needs_0_3(arguments)) * RELEASE_0_3_FEATURES;
-        self.first_features().max(by_options)
     }
 
     /// Checks the arity. `count` includes the name.
@@ -301,17 +278,16 @@ impl Command {
         }
     }
 
-    /// The error of a binary whose table ends at feature version `features`, if it lacks this command
-    /// or subcommand.
-    pub(crate) fn unknown_at(arguments: &[Bytes], features: u32) -> Option<Error> {
+    /// The error for an unknown command or subcommand, if `rules` lack this one.
+    pub(crate) fn unknown_under(arguments: &[Bytes], rules: Rules) -> Option<Error> {
         let command = Self::find(arguments.first()?)?;
-        if features < command.first_features() {
+        if !command.is_known(rules) {
             return Some(unknown(arguments));
         }
         let name = arguments
             .get(1)
             .filter(|_| matches!(command.handler, Handler::Container))?;
-        (features < command.child(name)?.first_features()).then(|| command.unknown_child(name))
+        (!command.child(name)?.is_known(rules)).then(|| command.unknown_child(name))
     }
 
     fn child(&self, name: &[u8]) -> Option<&'static Self> {

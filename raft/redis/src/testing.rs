@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::layout::{owner_of, record_key};
 use crate::stored::Stored;
 use crate::{
-    COSTS_FEATURES, Context, Direction, Environment, Event, MIGRATION_FEATURES, MemoryStore,
-    Outcome, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
+    Context, Direction, Environment, Event, MIGRATION_FEATURES, MemoryStore, Outcome, Overlay,
+    Reply, Request, Result, Rows, Rules, Settings, Span, Store,
 };
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
@@ -61,7 +61,7 @@ impl Server {
     /// A server that writes a row for each element, as it does below the feature version of pages.
     pub(crate) fn without_pages() -> Self {
         Self {
-            features: RELEASE_0_3_FEATURES,
+            features: last_without(Rules::has_pages),
             ..Self::new()
         }
     }
@@ -177,7 +177,7 @@ impl Server {
         self.environment.settings = Settings::load(&self.store).unwrap();
         let (counted, mut overlay) = (Counted::new(&self.store), Overlay::default());
         let context = Context::new(&counted, &mut overlay, self.environment, self.database);
-        let outcome = run(context.at_features(self.features)).unwrap();
+        let outcome = run(context.with_rules(Rules::at(self.features))).unwrap();
         self.cost = (counted.reads.get(), self.store.commit(&mut overlay));
         outcome
     }
@@ -339,8 +339,13 @@ pub(crate) fn assert_as_recorded(
     lines: &[String],
     normalize: impl Fn(&str, &mut Reply),
 ) {
-    assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, &normalize);
-    assert_as_recorded_at(COSTS_FEATURES - 1, name, lines, &normalize);
+    assert_as_recorded_at(last_without(Rules::has_pages), name, lines, &normalize);
+    assert_as_recorded_at(
+        last_without(Rules::has_large_set_trees),
+        name,
+        lines,
+        &normalize,
+    );
     assert_as_recorded_at(MIGRATION_FEATURES, name, lines, &normalize);
 }
 
@@ -429,4 +434,14 @@ fn record(port: &str, lines: &[String], version: RespVersion) -> Vec<Bytes> {
         Some(before.slice(..before.len() - rest.len()))
     });
     replies.skip(start.len()).take(lines.len()).collect()
+}
+
+/// The first feature version with `rule`.
+pub(crate) fn first_with(rule: fn(Rules) -> bool) -> u32 {
+    Rules::first_version_with(rule)
+}
+
+/// The last feature version without `rule`.
+pub(crate) fn last_without(rule: fn(Rules) -> bool) -> u32 {
+    first_with(rule) - 1
 }

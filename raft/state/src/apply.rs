@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_redis::ScanCache;
+use kelp_redis::{Rules, ScanCache};
 use kelp_seams::mutant;
 use kelp_storage::raft::LogPosition;
 use kelp_storage::{IndexedBatch, ReadView};
@@ -100,7 +100,7 @@ pub struct EntryApplier {
     applied: Option<AppliedRecord>,
     chain: ChainHash,
     limits: Limits,
-    features: u32,
+    rules: Rules,
     revision_base: Revision,
     /// The highest node id ever assigned.
     newest_node: NodeId,
@@ -130,7 +130,7 @@ impl EntryApplier {
             applied: state.applied_record()?,
             chain: state.chain_hash()?,
             limits: state.limits()?,
-            features: state.features()?,
+            rules: state.rules()?,
             revision_base: state
                 .meta(MetaKey::RevisionBase, |value| decode_revision_base(value))?
                 .unwrap_or_default(),
@@ -175,7 +175,7 @@ impl EntryApplier {
     /// The group's feature version.
     #[inline]
     pub fn features(&self) -> u32 {
-        self.features
+        self.rules.version()
     }
 
     /// The users and trust decisions.
@@ -289,7 +289,7 @@ impl EntryApplier {
                 revision: first_revision,
                 changes,
                 work: 0,
-                features: self.features,
+                rules: self.rules,
                 hash_range: None,
                 new_epoch: None,
                 raised_base: None,
@@ -316,7 +316,7 @@ impl EntryApplier {
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);
-            self.features = execution.features;
+            self.rules = execution.rules;
             self.sessions = execution.sessions;
             let raised_base = execution.raised_base;
             if let Some(random) = execution.new_epoch {

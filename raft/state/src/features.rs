@@ -31,6 +31,7 @@
 //! | 22, 23 | the changes that `docs/formats/redis.md` and `docs/formats/access.md` list for them |
 //! | 23 | the opcode `raise_revision_base` (`docs/formats/entry.md`) |
 
+use kelp_redis::Rules;
 use kelp_storage::SstableFormat;
 
 use crate::model::{
@@ -38,9 +39,6 @@ use crate::model::{
     VALUE_BYTES_MAX,
 };
 use crate::state::INDEXED_HEAD_BYTES;
-
-/// The version of a group that was never raised.
-pub(crate) const FIRST: u32 = 1;
 
 /// Adds the leader confirmation request for reads. It is sent to any peer that supports it,
 /// regardless of the group's version.
@@ -84,21 +82,22 @@ impl KnownFeatures {
     }
 }
 
-/// The version that adds a command. Below it, all replicas refuse the command, as old binaries do.
-pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
+/// Whether `rules` have a command. If not, all replicas refuse it, as old binaries do.
+#[inline]
+pub(crate) fn is_known(opcode: CommandOpcode, rules: Rules) -> bool {
     match opcode {
-        CommandOpcode::HASH_AT => 2,
+        CommandOpcode::HASH_AT => rules.has_hash_at(),
         CommandOpcode::SWEEP_DATES
         | CommandOpcode::SET_UNIX_OFFSET
-        | CommandOpcode::NOTE_MACHINE => DATES,
-        CommandOpcode::REDIS => REDIS_FEATURES,
-        CommandOpcode::ACCESS => ACCESS_FEATURES,
-        CommandOpcode::SLOT_RULE => SLOT_RULE_FEATURES,
-        CommandOpcode::SHARD => SHARD_FEATURES,
-        CommandOpcode::BEGIN_EPOCH => EPOCH_FEATURES,
-        CommandOpcode::CANCEL => RELAY_FEATURES,
-        CommandOpcode::RAISE_REVISION_BASE => MIGRATION_FEATURES,
-        _ => FIRST,
+        | CommandOpcode::NOTE_MACHINE => rules.has_dates(),
+        CommandOpcode::REDIS => rules.has_redis(),
+        CommandOpcode::ACCESS => rules.has_access(),
+        CommandOpcode::SLOT_RULE => rules.has_slot_rule(),
+        CommandOpcode::SHARD => rules.has_shards(),
+        CommandOpcode::BEGIN_EPOCH => rules.has_epochs(),
+        CommandOpcode::CANCEL => rules.has_numbered_commands(),
+        CommandOpcode::RAISE_REVISION_BASE => rules.raises_revision_base(),
+        _ => true,
     }
 }
 
@@ -114,9 +113,6 @@ pub const ACCESS_FEATURES: u32 = 8;
 
 /// The first feature version of release 0.3.0.
 pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
-
-/// The feature version that limits the memory of Redis requests in apply.
-pub(crate) const HELD_BYTES_FEATURES: u32 = 10;
 
 /// The feature version that adds pages and segments.
 pub const PAGES_FEATURES: u32 = kelp_redis::PAGES_FEATURES;
@@ -163,38 +159,38 @@ pub const RAISED_BASE_MAX: Revision = Revision::new(1 << 52);
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {
-    if features < SIZES_FEATURES {
-        VALUE_BYTES_MAX
-    } else {
+    if Rules::at(features).has_large_values() {
         LARGE_VALUE_BYTES_MAX
+    } else {
+        VALUE_BYTES_MAX
     }
 }
 
 /// The longest command that a node may propose at this feature version. A binary that does not
 /// know the version cannot read a longer one.
 pub const fn command_bytes_max(features: u32) -> usize {
-    if features < SIZES_FEATURES {
-        COMMAND_BYTES_MAX
-    } else {
+    if Rules::at(features).has_large_values() {
         LARGE_COMMAND_BYTES_MAX
+    } else {
+        COMMAND_BYTES_MAX
     }
 }
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {
-    if features < 3 {
-        SstableFormat::V1
-    } else {
+    if Rules::at(features).has_sstables_v2() {
         SstableFormat::V2
+    } else {
+        SstableFormat::V1
     }
 }
 
 /// The argument of [`index_value_heads`](kelp_storage::Database::index_value_heads) at this feature version.
 pub const fn indexed_head_bytes(features: u32) -> u8 {
-    if features < COSTS_FEATURES {
-        0
-    } else {
+    if Rules::at(features).indexes_value_heads() {
         INDEXED_HEAD_BYTES
+    } else {
+        0
     }
 }
 

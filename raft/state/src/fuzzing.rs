@@ -1,7 +1,8 @@
 //! The fuzzing entry point for private decoders, which must not panic.
 
+use kelp_redis::Rules;
+
 use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
-use crate::features::EXACT_FEATURES;
 use crate::lineage::Position;
 use crate::shard::{Codec, PublishCount, ShardCommand, ShardState, SlotRule};
 use crate::state::{EpochRow, StateKey, decode_directory, decode_machine, decode_revision_base};
@@ -39,8 +40,8 @@ pub fn state_records(bytes: &[u8]) {
             Ok(&command)
         );
         let mut table = AccessTable::default();
-        if table.check(&command.change, 0, EXACT_FEATURES).is_ok() {
-            table.change(command.change, 0, EXACT_FEATURES);
+        if table.check(&command.change, 0, Rules::NEWEST).is_ok() {
+            table.change(command.change, 0, Rules::NEWEST);
         }
     }
 }

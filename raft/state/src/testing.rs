@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 use kelp_storage::raft::{EntryTerm, LogPosition};
 use kelp_storage::seams::Vfs;
@@ -105,4 +106,14 @@ pub fn entry(stamp: u64, sub_batches: Vec<SubBatch>) -> Bytes {
 pub fn position(term: u64, leader: u64, index: u64) -> LogPosition {
     let (index, term) = (LogIndex::new(index), EntryTerm { term, leader });
     LogPosition { index, term }
+}
+
+/// The first feature version with `rule`.
+pub fn first_with(rule: fn(Rules) -> bool) -> u32 {
+    Rules::first_version_with(rule)
+}
+
+/// The last feature version without `rule`.
+pub fn last_without(rule: fn(Rules) -> bool) -> u32 {
+    first_with(rule) - 1
 }

@@ -153,7 +153,11 @@ impl Access {
             }
             let now = self.parts.replica.raft.now();
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
-            let checked = table.check(&change, now, self.parts.replica.raft.features());
+            let checked = table.check(
+                &change,
+                now,
+                kelp_redis::Rules::at(self.parts.replica.raft.features()),
+            );
             checked.map_err(|error| AccessError::Invalid(error.to_string()))?;
             let is_shared = change != AccessChange::Nothing;
             let adds = matches!(change, AccessChange::SetUser(_));

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use kelp_admin::certs::Identity;
 use kelp_redis::table;
+use kelp_state::ClusterId;
 use kelp_state::access::{AccessChange, AccessTable, Credential, Revocation, User, UserId};
-use kelp_state::{ClusterId, MIGRATION_FEATURES};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
@@ -127,8 +127,10 @@ fn execute(table: &mut AccessTable, change: &Change) {
         })),
         Change::Close => Some(AccessChange::Enable),
     };
-    if let Some(change) = change.filter(|own| table.check(own, 0, MIGRATION_FEATURES).is_ok()) {
-        table.change(change, 0, MIGRATION_FEATURES);
+    if let Some(change) =
+        change.filter(|own| table.check(own, 0, kelp_redis::Rules::NEWEST).is_ok())
+    {
+        table.change(change, 0, kelp_redis::Rules::NEWEST);
     }
 }
 

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use super::absent::is_absent;
 use super::targets::CommandSet;
 use super::{Action, RuleError};
+use crate::Rules;
 use crate::arguments::is;
 use crate::table::{self, Flag, Handler, Spec};
-use crate::{MIGRATION_FEATURES, RELEASE_0_3_FEATURES};
 
 /// The most command rules of a user: enough to name each command.
 pub const COMMAND_RULES_MAX: usize = 512;
@@ -23,10 +23,10 @@ pub(super) struct CommandRules {
     allowed: CommandSet,
     /// The commands that are also allowed with one first argument, as by `+select|0`.
     first_arguments: Vec<(&'static str, String)>,
-    /// `allowed` below feature version 23, where some categories forbid less.
-    allowed_below_23: CommandSet,
-    /// `allowed` below feature version 9, where no rule forbids a free command.
-    allowed_below_9: CommandSet,
+    /// `allowed` without `Rules::forbids_whole_categories`.
+    allowed_by_table: CommandSet,
+    /// `allowed` without `Rules::forbids_free_commands`.
+    allowed_or_free: CommandSet,
     /// In lower case, each with its sign.
     rules: Vec<String>,
     /// The commands that need no rule. Only the root selector has some.
@@ -36,34 +36,34 @@ pub(super) struct CommandRules {
 impl CommandRules {
     /// A command that only a newer version knows grants nothing.
     pub(super) fn new(rules: Vec<String>, free: CommandSet) -> Self {
-        let (mut allowed, mut allowed_below_23) = (free, free);
-        let (mut allowed_below_9, mut first_arguments) = (CommandSet::default(), Vec::new());
+        let (mut allowed, mut allowed_by_table) = (free, free);
+        let (mut allowed_or_free, mut first_arguments) = (CommandSet::default(), Vec::new());
         for rule in &rules {
             first_arguments.extend(first_argument_of(rule));
             let Some((commands, is_granted)) = commands_of(rule) else {
                 continue;
             };
-            allowed_below_9.set(&commands, is_granted);
+            allowed_or_free.set(&commands, is_granted);
             if is_granted {
                 allowed.set(&commands, true);
-                allowed_below_23.set(&commands, true);
+                allowed_by_table.set(&commands, true);
                 continue;
             }
             let mut forbidden = CommandSet::forbidden_by(&rule[1..], &free);
-            allowed_below_23.set(&forbidden, false);
-            forbidden.set(&CommandSet::forbidden_from_23_by(&rule[1..]), true);
+            allowed_by_table.set(&forbidden, false);
+            forbidden.set(&CommandSet::unlisted_in(&rule[1..]), true);
             allowed.set(&forbidden, false);
             first_arguments.retain(|(spec, _)| !commands.has_row(spec) && !forbidden.has_row(spec));
         }
-        allowed_below_9.set(&free, true);
+        allowed_or_free.set(&free, true);
         let first_arguments = first_arguments.into_iter();
         Self {
             allowed,
             first_arguments: first_arguments
                 .map(|(spec, argument)| (spec.name, argument.to_owned()))
                 .collect(),
-            allowed_below_23,
-            allowed_below_9,
+            allowed_by_table,
+            allowed_or_free,
             rules,
             free,
         }
@@ -95,12 +95,15 @@ impl CommandRules {
         !self.first_arguments.is_empty()
     }
 
-    /// The rules as an older feature version enforces them; `None` if they are the same there.
-    pub(super) fn at_features(&self, features: u32) -> Option<Self> {
-        let allowed = match features {
-            MIGRATION_FEATURES.. => return None,
-            RELEASE_0_3_FEATURES.. => self.allowed_below_23,
-            _ => self.allowed_below_9,
+    /// What apply enforces under `rules`; `None` if that is the same.
+    pub(super) fn under(&self, rules: Rules) -> Option<Self> {
+        if rules.forbids_whole_categories() {
+            return None;
+        }
+        let allowed = if rules.forbids_free_commands() {
+            self.allowed_by_table
+        } else {
+            self.allowed_or_free
         };
         (allowed != self.allowed).then(|| Self {
             allowed,

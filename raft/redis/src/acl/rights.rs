@@ -14,6 +14,7 @@ use super::{
     Action, CHANNEL_RULES_MAX, CHECK_STEPS_MAX, COMMAND_RULES_MAX, Denial, GLOB_RULES_MAX,
     KEY_RULES_MAX, KeyAccess, MissingRight, ReadableKeys, Selector, StoredSelector,
 };
+use crate::Rules;
 use crate::table;
 
 /// The most selectors of a user besides the root. A refused command is checked against each.
@@ -128,15 +129,15 @@ impl Rights {
         exceeded.map_or(Ok(()), |(_, count_max)| Err(RuleError::TooMany(*count_max)))
     }
 
-    /// Whether it has a selector, a glob of keys or a first argument, which need feature version 23.
-    pub fn has_rules_of_23(&self) -> bool {
+    /// Whether it has a selector, a glob of keys or a first argument; see [`Rules::has_acl_selectors`].
+    pub fn needs_selectors(&self) -> bool {
         !self.added.is_empty() || self.glob_count() > 0 || self.root.commands.has_first_arguments()
     }
 
-    /// These rights as apply enforces them at a feature version; `None` if they are the same there.
+    /// These rights as apply enforces them under `rules`; `None` if they are the same.
     #[inline]
-    pub fn at_features(&self, features: u32) -> Option<Self> {
-        let commands = self.root.commands.at_features(features)?;
+    pub fn under(&self, rules: Rules) -> Option<Self> {
+        let commands = self.root.commands.under(rules)?;
         let mut older = self.clone();
         older.root.commands = commands;
         Some(older)

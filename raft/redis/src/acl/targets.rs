@@ -39,9 +39,10 @@ pub const CATEGORIES: &[&str] = &[
 /// CLIENT LIST then has only the user's own connections, see [`Action::ListClients`].
 const GRANTED_WITH_ALL: [&str; 2] = ["client|list", "config|get"];
 
-/// Categories with commands that they have in Redis, but not in the table. From feature version 23
-/// on, they forbid these too. They do not grant them: a stored user must not gain rights.
-const FORBIDDEN_FROM_23: [(&str, &str); 5] = [
+/// Categories with commands that they have in Redis, but not in the table. With
+/// `Rules::forbids_whole_categories` they forbid these too. They do not grant them: a stored
+/// user must not gain rights.
+const UNLISTED: [(&str, &str); 5] = [
     ("@admin", "lastsave role"),
     ("@blocking", "wait waitaof"),
     ("@connection", "wait waitaof"),
@@ -100,9 +101,9 @@ impl CommandSet {
         set
     }
 
-    /// The further commands that it forbids from feature version 23 on.
-    pub(super) fn forbidden_from_23_by(name: &str) -> Self {
-        let listed = FORBIDDEN_FROM_23.iter().find(|(own, _)| *own == name);
+    /// The commands that the category `name` has in Redis, but not in the table.
+    pub(super) fn unlisted_in(name: &str) -> Self {
+        let listed = UNLISTED.iter().find(|(own, _)| *own == name);
         listed.map_or_default(|(_, names)| {
             Self::of(|target| names.split(' ').any(|name| name == target.name))
         })

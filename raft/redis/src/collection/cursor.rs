@@ -10,10 +10,7 @@ use bytes::Bytes;
 use super::Collection;
 use super::members::{HASH_END, hash_of};
 use crate::arguments::{integer, is, keyword, next};
-use crate::{
-    COSTS_FEATURES, Context, Error, Glob, Kind, MIGRATION_FEATURES, PARTS_FEATURES,
-    RELEASE_0_3_FEATURES, Reply, Result, Row,
-};
+use crate::{Context, Error, Glob, Kind, Reply, Result, Row};
 
 /// The members that a page visits without COUNT, as in Redis.
 const COUNT_DEFAULT: u64 = 10;
@@ -53,7 +50,7 @@ pub(crate) fn scan(
             },
             b"match" => pattern = Some(next(&mut rest)?),
             b"novalues" if kind == Kind::Hash => has_values = false,
-            b"noscores" if kind == Kind::SortedSet && context.has_features(MIGRATION_FEATURES) => {
+            b"noscores" if kind == Kind::SortedSet && context.rules.has_noscores() => {
                 has_values = false;
             }
             _ => return Err(Error::syntax()),
@@ -98,11 +95,11 @@ fn page_from_tree(
     let is_whole =
         cursor == 0 && set.count <= count.max(context.environment.inline_count_max as u64);
     let is_small = set.count <= TREE_COUNT_MAX.min(TREE_PAGES_MAX.saturating_mul(count))
-        && context.has_features(PARTS_FEATURES);
+        && context.rules.scans_small_trees();
     if set.kind != Kind::SortedSet
         || !(is_whole || is_small)
         || set.whole_tree().is_none()
-        || !context.has_features(COSTS_FEATURES)
+        || !context.rules.scans_whole_trees()
     {
         return Ok(None);
     }
@@ -161,7 +158,7 @@ pub(crate) fn page(
         return Ok((0, collection.inline.rows().collect()));
     }
     let (mut rows, mut bytes, mut last) = (Vec::new(), 0, 0);
-    let dropped = DROPPED_BITS * u32::from(context.has_features(RELEASE_0_3_FEATURES));
+    let dropped = DROPPED_BITS * u32::from(context.rules.has_short_cursors());
     let start = start_of(cursor, dropped);
     for (visited, row) in (0..).zip(collection.members_within(context, start..HASH_END)) {
         let row = row?;

@@ -9,9 +9,7 @@ use super::Collection;
 use crate::layout::{encode_record, owner_of, record_key};
 use crate::stored::Stored;
 use crate::types::sorted_set;
-use crate::{
-    Context, Environment, Error, Kind, Overlay, PAGES_FEATURES, Reply, Result, Store, table,
-};
+use crate::{Context, Environment, Error, Kind, Overlay, Reply, Result, Rules, Store, table};
 
 /// A write converts this many members, which makes it about ten times as expensive.
 const WRITE_STEP_COUNT: usize = 16;
@@ -25,7 +23,7 @@ const COLLECTION_COUNT_MIN: usize = 32;
 /// `kelp.maintain PREFIX...` does one step for the collections with these rows, in their order.
 /// It returns how many of the first need no further step.
 pub(crate) fn maintain(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    if !context.has_features(PAGES_FEATURES) {
+    if !context.rules.has_pages() {
         return Err(table::unknown(arguments));
     }
     let owners: Option<Vec<_>> = arguments[1..]
@@ -56,7 +54,7 @@ pub(crate) fn maintain(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
 /// Does one step for a key of the current database, if it needs one. It must be the first write of
 /// its request.
 pub(crate) fn step_if_due(context: &mut Context<'_>, key: &Bytes) -> Result<bool> {
-    if !context.has_features(PAGES_FEATURES) {
+    if !context.rules.has_pages() {
         return Ok(false);
     }
     let Some(collection) = open_if_due(context, key)? else {
@@ -79,7 +77,7 @@ pub(crate) fn due_for(store: &dyn Store, prefix: &[u8]) -> Result<Option<Due>> {
     let mut overlay = Overlay::default();
     let context = Context::new(store, &mut overlay, Environment::new(0, 0), database);
     // Only what is due at every feature version. Larger sets are converted by their writes.
-    let context = context.at_features(PAGES_FEATURES);
+    let context = context.with_rules(Rules::at(Rules::first_version_with(Rules::has_pages)));
     let found = open_if_due(&context, &key)?.filter(|collection| collection.id == id);
     Ok(found.map(|collection| {
         if collection.has_detached() {
@@ -109,7 +107,7 @@ impl Collection {
     /// Converts a few members of a collection that a command is about to save.
     pub(super) fn convert_with_write(&mut self, context: &mut Context<'_>) -> Result<()> {
         if self.needs_conversion(context)
-            && context.has_features(PAGES_FEATURES)
+            && context.rules.has_pages()
             && context.environment.is_replicated
             && context.work() < context.environment.work_max / WRITE_BUDGET_DIVISOR
         {

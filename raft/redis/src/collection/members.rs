@@ -17,7 +17,7 @@ use crate::context::ROW_WORK;
 use crate::layout::{StackKey, put_sized, take_sized};
 use crate::sink::{Shape, Sink};
 use crate::types::hash;
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Row, Rows};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Row, Rows};
 
 /// The table of the rows.
 pub(crate) const MEMBERS: u8 = 1;
@@ -130,9 +130,7 @@ impl Collection {
         }
         let moved = self.move_to_rows(context);
         let expected_count = self.count.max(self.announced_count as u64);
-        if context.has_features(PAGES_FEATURES)
-            && expected_count <= context.paged_count_max_of(self.kind)
-        {
+        if context.rules.has_pages() && expected_count <= context.paged_count_max_of(self.kind) {
             let entry = |(name, value): &Row| {
                 let key = Bytes::copy_from_slice(&key_of(name));
                 let value = self.entry_value(context, &key, name, value.clone())?;

@@ -13,7 +13,7 @@ use super::Collection;
 use super::members::{BAD_COUNT, HASH_END};
 use crate::arguments::{is, negatable};
 use crate::context::{ROW_WORK, SEEK_WORK};
-use crate::{COSTS_FEATURES, Context, Direction, Error, Kind, Reply, Result, Row, Rows};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Row, Rows};
 
 /// The mean number of members in a window.
 const WINDOW_MEMBERS: u64 = 8;
@@ -143,7 +143,7 @@ fn draw_pool(context: &Context<'_>, collection: &Collection, count: u64) -> Resu
     let mut pool = Vec::new();
     if count < SHARED_WINDOWS_COUNT_MIN
         || collection.whole_tree().is_some()
-        || !context.has_features(COSTS_FEATURES)
+        || !context.rules.shares_sample_windows()
     {
         return Ok(pool);
     }

@@ -8,7 +8,6 @@
 use std::cell::Cell;
 
 use super::{Context, ROW_WORK, WORK_MAX, WRITE_WORK};
-use crate::SIZES_FEATURES;
 
 /// With it, a request takes three times as long as [`WORK_MAX`] allows, while other writes wait.
 const RELEASED_WORK_MAX: u64 = 2 * WORK_MAX;
@@ -81,7 +80,7 @@ impl Context<'_> {
 
     /// Whether a trial that is over its budget must be repeated in the log, where it has all.
     pub(super) fn needs_full_budget(&self) -> bool {
-        self.has_features(SIZES_FEATURES)
+        self.rules.budgets_time_separately()
             && self.environment.is_replicated
             && self.environment.work_max < WORK_MAX
             && self.effects.has_changed_data
@@ -90,7 +89,7 @@ impl Context<'_> {
     #[inline]
     fn set_released(&self, work: u64) {
         // A caller that lowers the budget also means to limit the time.
-        if self.has_features(SIZES_FEATURES) && self.environment.work_max >= WORK_MAX {
+        if self.rules.budgets_time_separately() && self.environment.work_max >= WORK_MAX {
             self.budget.released.set(work.min(RELEASED_WORK_MAX));
         }
     }

@@ -27,7 +27,7 @@ pub struct Environment {
     pub work_max: u64,
     /// The longest key that may be written.
     pub key_bytes_max: usize,
-    /// The longest string that may be written. The default doubles at [`crate::SIZES_FEATURES`].
+    /// The longest string that may be written. The default doubles with [`crate::Rules::has_large_values`].
     pub value_bytes_max: usize,
     /// The replicated settings.
     pub settings: Settings,

@@ -87,8 +87,8 @@ mod tests {
     use bytes::Bytes;
     use kelp_wire::RespVersion;
 
-    use crate::testing::{self, Server, numbered, split};
-    use crate::{Outcome, Reply};
+    use crate::testing::{self, Server, last_without, numbered, split};
+    use crate::{Outcome, Reply, Rules};
 
     /// Eight values, and a little for their keys.
     const BYTES_MAX: usize = 8 * VALUE_BYTES + 1_000;
@@ -132,7 +132,7 @@ mod tests {
             let (mut server, lines) = (server(), request(39));
             if lines[0].starts_with("setrange") {
                 // Later versions do not store the zeros.
-                server.features = crate::COSTS_FEATURES - 1;
+                server.features = last_without(Rules::splits_medium_strings);
             }
             let outcome = transaction(&mut server, &lines);
             let text = outcome.reply.encode(RespVersion::V2);

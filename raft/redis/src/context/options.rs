@@ -8,14 +8,14 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::Context;
+use crate::Request;
 use crate::command::Command;
 use crate::types::stream::without_claim_option;
-use crate::{COSTS_FEATURES, MIGRATION_FEATURES, Request};
 
 impl Context<'_> {
     /// A command as the checks must see it.
     pub(crate) fn command_to_check<'c>(&self, command: &'c [Bytes]) -> Cow<'c, [Bytes]> {
-        if self.has_features(MIGRATION_FEATURES) {
+        if self.rules.are_all() {
             return command.into();
         }
         if let Some(at) = self.unknown_name(command) {
@@ -23,7 +23,7 @@ impl Context<'_> {
             hidden[at] = Bytes::new();
             return hidden.into();
         }
-        if self.has_features(COSTS_FEATURES) {
+        if self.rules.claims_idle_entries() {
             return command.into();
         }
         without_claim_option(command).map_or(command.into(), Cow::Owned)

@@ -9,7 +9,7 @@ use super::Context;
 use super::environment::INLINE_COUNT_MAX;
 use super::rows::{NEW_BYTE_WORK, POINT_WORK, WRITE_WORK};
 use crate::overlay::{Key, OpenRow, Patch};
-use crate::{COSTS_FEATURES, Error, Kind, Result};
+use crate::{Error, Kind, Result};
 
 /// The work of searching or copying a page, besides its bytes.
 const PAGE_WORK: u64 = 128;
@@ -53,7 +53,7 @@ impl Context<'_> {
     /// Whether this type stays in pages beyond `paged_count_max` (docs/adr/0082).
     #[inline]
     pub(crate) fn has_large_trees(&self, kind: Kind) -> bool {
-        kind == Kind::Set && self.has_features(COSTS_FEATURES)
+        kind == Kind::Set && self.rules.has_large_set_trees()
     }
 
     /// Lowers the work since `work_before` to that of reading a row with `bytes`. So a request can

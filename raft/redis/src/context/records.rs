@@ -11,9 +11,7 @@ use crate::overlay::Key;
 use crate::segments::{RECORD_KIND, Segments, Text};
 use crate::stored::{Body, Stored};
 use crate::types::hash::{self, Purge};
-use crate::{
-    Class, Deadline, Ending, Error, KeyName, Kind, PAGES_FEATURES, Result, SIZES_FEATURES, Value,
-};
+use crate::{Class, Deadline, Ending, Error, KeyName, Kind, Result, Value};
 
 impl Context<'_> {
     /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
@@ -147,7 +145,7 @@ impl Context<'_> {
     /// Refuses a string of this length, or returns the length.
     pub(crate) fn check_string_length(&self, bytes: u64) -> Result<usize> {
         let bytes_max = match self.environment.value_bytes_max {
-            VALUE_BYTES_MAX if self.has_features(SIZES_FEATURES) => LARGE_VALUE_BYTES_MAX,
+            VALUE_BYTES_MAX if self.rules.has_large_values() => LARGE_VALUE_BYTES_MAX,
             bytes_max => bytes_max,
         };
         let bytes = usize::try_from(bytes)
@@ -224,7 +222,7 @@ impl Context<'_> {
     /// Whether the row of `old` in the expiry index also serves `new`.
     pub(crate) fn is_filed(&self, old: Option<Deadline>, new: Deadline) -> bool {
         match (old, new) {
-            _ if !self.has_features(PAGES_FEATURES) => old == Some(new),
+            _ if !self.rules.shares_expiry_rows() => old == Some(new),
             (Some(Deadline::Clock(old)), Deadline::Clock(new))
             | (Some(Deadline::Date(old)), Deadline::Date(new)) => old <= new,
             _ => false,
@@ -233,7 +231,7 @@ impl Context<'_> {
 
     /// Adds a future deadline of a key of this kind, or of one of its fields, to the expiry index.
     pub(crate) fn file_deadline(&mut self, key: &[u8], kind: Kind, at: Deadline) -> Result<()> {
-        if !self.has_features(PAGES_FEATURES) {
+        if !self.rules.shares_expiry_rows() {
             return self.put(expiry_key(at, self.database, key), Bytes::new());
         }
         let clock = self.environment.clock;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::Context;
 use crate::acl::{CHECK_STEPS_MAX, MissingRight, Rights, ScopedCall, ScriptRefusal, with_advice};
 use crate::table::Spec;
-use crate::{Error, MIGRATION_FEATURES, Request, Result};
+use crate::{Error, Request, Result};
 
 /// The refusals of one request that ACL LOG gets. A script can catch any number of them.
 const SCRIPT_REFUSALS_MAX: usize = 16;
@@ -40,7 +40,7 @@ impl Context<'_> {
             });
         }
         let rule = missing.command_rule();
-        let rule = rule.filter(|_| self.has_features(MIGRATION_FEATURES));
+        let rule = rule.filter(|_| self.rules.advises_in_script_refusals());
         let text = with_advice(missing.text(rights.user()), rule.as_slice());
         Err(Error::new(format!("ERR ACL failure in script: {text}")))
     }

@@ -6,7 +6,7 @@ use super::Context;
 use crate::layout::copied;
 use crate::overlay::Key;
 use crate::sink::Sink;
-use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, SIZES_FEATURES, Span};
+use crate::{Direction, Result, Row, Rows, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
 pub(crate) const ROW_WORK: u64 = 64;
@@ -91,7 +91,7 @@ impl<'a> Context<'a> {
 
     /// Appends the values of a forward `scan`, with the same charges.
     pub(crate) fn scan_values(&self, span: Span, sink: &mut Sink<'_, Bytes>) -> Result<()> {
-        if self.overlay.is_empty() && self.has_features(RELEASE_0_3_FEATURES) && !span.is_empty() {
+        if self.overlay.is_empty() && self.rules.passes_deletes_for_free() && !span.is_empty() {
             self.charge(SEEK_WORK)?;
             if let Sink::Items(values) = sink {
                 return self
@@ -115,7 +115,7 @@ impl<'a> Context<'a> {
         if span.is_empty() {
             return Ok(None);
         }
-        if !self.has_features(RELEASE_0_3_FEATURES) {
+        if !self.rules.passes_deletes_for_free() {
             let step = |is_seek| self.charge(if is_seek { SEEK_WORK } else { ROW_WORK / 8 });
             return Ok(Some(self.overlay.scan(self.store, span, direction, step)));
         }
@@ -205,7 +205,7 @@ impl<'a> Context<'a> {
     fn check_long_row(&self, has_valid_key: bool, bytes: usize) -> Result<()> {
         /// The longest value with its key.
         const BYTES_MAX: usize = kelp_wire::LARGE_VALUE_BYTES_MAX + (1 << 20);
-        let text = if !has_valid_key || !self.has_features(SIZES_FEATURES) {
+        let text = if !has_valid_key || !self.rules.has_large_values() {
             "ERR a key, name or element is too long; nothing was changed".to_owned()
         } else if bytes > BYTES_MAX {
             format!("ERR an element with its key is over {BYTES_MAX} bytes; nothing was changed")

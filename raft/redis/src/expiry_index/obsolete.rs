@@ -16,8 +16,8 @@ use crate::layout::{EXPIRY_CLOCK, EXPIRY_DATE, decode_expiry_key, expiry_key, jo
 use crate::stored::Stored;
 use crate::types::hash;
 use crate::{
-    Context, Deadline, Direction, EXACT_FEATURES, Environment, Error, Kind, Overlay, Reply, Result,
-    Span, Store, table,
+    Context, Deadline, Direction, Environment, Error, Kind, Overlay, Reply, Result, Span, Store,
+    table,
 };
 
 /// A nearer row is left to the sweep. Short locks and rate limits so cause no further work.
@@ -80,7 +80,7 @@ impl IndexView<'_> {
 
 /// `kelp.prune FIRST LAST` deletes the obsolete rows of one step between these two, and counts them.
 pub(crate) fn prune(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    if !context.has_features(EXACT_FEATURES) {
+    if !context.rules.prunes_expiry_index() {
         return Err(table::unknown(arguments));
     }
     let (first, last) = (&arguments[1], &arguments[2]);

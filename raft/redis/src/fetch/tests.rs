@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::testing::{Server, split, transaction};
-use crate::{Direction, MemoryStore, Overlay, RELEASE_0_3_FEATURES, Rows, Span, Store};
+use crate::testing::{Server, last_without, split, transaction};
+use crate::{Direction, MemoryStore, Overlay, Rows, Rules, Span, Store};
 
 /// Notes the keys of point reads.
 struct Noting<'a>(&'a MemoryStore, RefCell<BTreeSet<Vec<u8>>>);
@@ -24,7 +24,7 @@ impl Store for Noting<'_> {
 /// Collections with one row for each element, in database 1.
 fn server() -> Server {
     let mut server = Server::with_inline_count_max(2);
-    (server.database, server.features) = (1, RELEASE_0_3_FEATURES);
+    (server.database, server.features) = (1, last_without(Rules::has_pages));
     for line in [
         "hset h m# 1",
         "sadd s m#",
@@ -47,7 +47,7 @@ fn reads(
         Overlay::default(),
     );
     let context = Context::new(&store, &mut overlay, server.environment, 0);
-    run(context.at_features(server.features)).unwrap();
+    run(context.with_rules(Rules::at(server.features))).unwrap();
     (store.1.into_inner(), !overlay.is_empty())
 }
 

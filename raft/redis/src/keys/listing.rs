@@ -12,9 +12,7 @@ use crate::cluster::slot_of;
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
 use crate::stored::Stored;
-use crate::{
-    Context, Direction, Error, Glob, RELEASE_0_3_FEATURES, Reply, Result, Row, Span, Store,
-};
+use crate::{Context, Direction, Error, Glob, Reply, Result, Row, Span, Store};
 
 /// The default COUNT, as in Redis.
 const PAGE_COUNT: u64 = 10;
@@ -27,8 +25,8 @@ const CANDIDATE_COUNT: usize = 8;
 
 /// The size of the cursors of scripts and transactions. Lua's `tostring` keeps all their digits.
 pub const STORED_CURSOR_BITS: u32 = 45;
-/// Their size below feature version 9.
-const OLD_CURSOR_BITS: u32 = 48;
+/// Their size without `Rules::has_short_cursors`.
+const LONG_CURSOR_BITS: u32 = 48;
 
 /// The last user key that was visited before a script or transaction received `cursor`.
 ///
@@ -223,10 +221,10 @@ fn store_cursor(context: &mut Context<'_>, position: &[u8]) -> Result<u64> {
     } else {
         0
     };
-    let bits = if context.has_features(RELEASE_0_3_FEATURES) {
+    let bits = if context.rules.has_short_cursors() {
         STORED_CURSOR_BITS
     } else {
-        OLD_CURSOR_BITS
+        LONG_CURSOR_BITS
     };
     let cursor = ((xxh3_64(position) >> (u64::BITS - bits)) & !unused_bits).max(1);
     context.put(slot_key(cursor), join(&[&cursor.to_be_bytes(), position]))?;

@@ -8,7 +8,7 @@ use crate::layout::{HEAD_BYTES, prefix_span, record_key};
 use crate::number::parse_integer;
 use crate::stored::{Body, Stored};
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Context, Direction, EXACT_FEATURES, Error, Kind, PAGES_FEATURES, Reply, Result};
+use crate::{Context, Direction, Error, Kind, Reply, Result};
 
 /// The longest string that Redis calls `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
@@ -53,7 +53,7 @@ pub(super) fn access(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     let is_lfu = context.environment.settings.policy().ends_with("lfu");
     // A read view has no settings, and its reply is not replicated.
     let is_view = !context.environment.is_replicated;
-    let is_exact = is_view || context.has_features(EXACT_FEATURES);
+    let is_exact = is_view || context.rules.refuses_unknown_key_usage();
     let reason = match (is(&arguments[1], "freq"), is_lfu) {
         (true, _) if is_exact && context.is_nested && (is_lfu || is_view) => {
             return Err(Error::of(NESTED_FREQUENCY));
@@ -118,7 +118,7 @@ fn sample_pages(
 ) -> Result<Option<u64>> {
     /// What an entry has besides name and value: its end, the length of its key, and a hash.
     const ENTRY_BYTES: usize = 10;
-    let is_sampled = samples > 0 && context.has_features(PAGES_FEATURES);
+    let is_sampled = samples > 0 && context.rules.samples_memory_usage();
     let Some(value) = stored
         .whole()
         .filter(|value| is_sampled && value.kind != Kind::String)

@@ -23,10 +23,7 @@ use crate::command::Command;
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
 use crate::stored::Stored;
 use crate::types::stream::groups_unchanged_since;
-use crate::{
-    COSTS_FEATURES, Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, SIZES_FEATURES,
-    Store,
-};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Store};
 pub(crate) use store::ResultSource;
 use store::StagedStore;
 pub use store::is_short_store;
@@ -52,7 +49,7 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         return store.step(context, state);
     }
     if let Some(step) = command.extras.staged_removal
-        && context.has_features(SIZES_FEATURES)
+        && context.rules.removes_in_steps()
     {
         let removed = if state.is_empty() {
             0
@@ -64,7 +61,7 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             ControlFlow::Break(reply) => reply,
         });
     }
-    if command.extras.staged_payload.is_some() && context.has_features(COSTS_FEATURES) {
+    if command.extras.staged_payload.is_some() && context.rules.restores_in_parts() {
         return restore::step(context, arguments, state);
     }
     let Some(verb) = command.extras.staged_transfer else {
@@ -176,7 +173,7 @@ pub(super) fn reclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
         };
         if is_orphan(prefix, context.environment.clock, get)? {
             // Many small orphans must not each leave a range tombstone.
-            let may_be_few = context.has_features(COSTS_FEATURES);
+            let may_be_few = context.rules.reclaims_by_point_deletes();
             let row_count = if may_be_few { 0 } else { u64::MAX };
             context.delete_span(prefix_span(prefix.clone()), row_count)?;
             count += 1;
@@ -316,7 +313,7 @@ fn next_step(state: u64) -> Reply {
 /// older versions return, would use up the number of a relayed command.
 fn restart(context: &mut Context<'_>, prefix: Bytes, error: &'static str) -> Result<Reply> {
     discard(context, prefix)?;
-    if context.has_features(COSTS_FEATURES) {
+    if context.rules.restarts_staged_copies() {
         Ok(Reply::Push(vec![Reply::bulk("")]))
     } else {
         Err(Error::of(error))
@@ -340,7 +337,7 @@ fn last_change(context: &mut Context<'_>, key: &Bytes, found: Option<&Stored>) -
             let stream = Collection::decode(context, key, value.clone())?;
             Ok(groups_unchanged_since(context, &stream)?.max(value.revision))
         }
-        Some(value) if value.kind != Kind::String && context.has_features(PAGES_FEATURES) => {
+        Some(value) if value.kind != Kind::String && context.rules.has_pages() => {
             let collection = Collection::decode(context, key, value.clone())?;
             Ok(collection.maintained_at().max(value.revision))
         }

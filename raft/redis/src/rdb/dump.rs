@@ -14,7 +14,7 @@ use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::keys::{self, expiry::TimeForm};
 use crate::stored::Stored;
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Class, Context, Deadline, Error, Kind, MIGRATION_FEATURES, Reply, Result, WORK_MAX};
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, WORK_MAX};
 
 /// The work of a payload's byte: checksum, decompression and parsing.
 const BYTE_WORK: u64 = 8;
@@ -43,7 +43,7 @@ fn bad_format_because(error: &RdbError) -> Error {
 /// The body and version of a payload that the cluster's feature version can read.
 pub(crate) fn unsealed<'a>(context: &Context<'_>, payload: &'a [u8]) -> Result<(&'a [u8], u16)> {
     let is_read = |version| {
-        context.has_features(MIGRATION_FEATURES)
+        context.rules.reads_all_rdb_versions()
             || (!Version::of_payload(version).is_recent() && has_checksum(payload))
     };
     unseal(payload)
@@ -205,7 +205,7 @@ fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)>
     })?;
     let (mut elements, mut names) = (Vec::new(), BTreeSet::new());
     let result = decoder.value(format, &mut |element| {
-        if element.is_of_idempotence() && !context.has_features(MIGRATION_FEATURES) {
+        if element.is_of_idempotence() && !context.rules.has_stream_producers() {
             return Ok(());
         }
         context.charge(ROW_WORK + element.bytes() as u64)?;

@@ -15,7 +15,7 @@ use crate::context::caught;
 use crate::route::{DirectCommand, Route};
 use crate::table::Flag;
 use crate::types::stream::has_block_option;
-use crate::{Context, EXACT_FEATURES, Error, MIGRATION_FEATURES, Reply, Result};
+use crate::{Context, Error, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
@@ -78,7 +78,7 @@ pub(super) enum Edition {
 
 impl Edition {
     pub(super) fn of(context: &Context<'_>) -> Self {
-        if context.has_features(MIGRATION_FEATURES) {
+        if context.rules.has_valkey_lua_names() {
             Self::Redis8AndValkey
         } else {
             Self::Redis7
@@ -197,7 +197,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
     pub(super) fn has_only_set_options(&self, vm: &Vm<'_>) -> bool {
         !self.has_called.get()
             && vm.has_unused_json_options()
-            && self.context.borrow().has_features(MIGRATION_FEATURES)
+            && self.context.borrow().rules.refuses_unused_json_options()
     }
 
     /// Ends the run with an error that the script cannot catch.
@@ -209,7 +209,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
     /// Charges the memory of the script's reply, which its request holds after the run.
     pub(super) fn charge_reply(&self, bytes: usize) -> lua::Result {
         let context = self.context.borrow();
-        if !context.has_features(EXACT_FEATURES) {
+        if !context.rules.charges_script_replies() {
             return Ok(());
         }
         context
@@ -381,17 +381,17 @@ fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     let rights = host.context.borrow().rights;
     let rights = rights.filter(|rights| !rights.are_all());
     let found = find(&host.context.borrow(), &arguments);
-    let is_exact = host.context.borrow().has_features(EXACT_FEATURES);
+    let refuses_invalid = host.context.borrow().rules.refuses_invalid_acl_checks();
     match found {
         Some(row) if rights.is_some() && row.takes(arguments.len()) => {
             let missing = host.context.borrow().missing_right(row, &arguments);
             vm.push(missing.map_err(|error| host.fail(error))?.is_none())
         }
-        Some(_) if rights.is_some() && is_exact => {
+        Some(_) if rights.is_some() && refuses_invalid => {
             raise(vm, "Wrong number of args for redis.acl_check_cmd()")
         }
         Some(_) => vm.push(rights.is_none()),
-        None if is_refused(&arguments[0]) && rights.is_some() && is_exact => raise(
+        None if is_refused(&arguments[0]) && rights.is_some() && refuses_invalid => raise(
             vm,
             "redis.acl_check_cmd() cannot check a command that scripts cannot call",
         ),

@@ -18,7 +18,7 @@ use super::header::Flags;
 use super::libraries::Function;
 use super::register::Registry;
 use super::result::{ITEM_BYTES, build, measure};
-use crate::{Context, Error, MIGRATION_FEATURES, Reply, Result};
+use crate::{Context, Error, Reply, Result};
 
 /// The work of one step. A script that only computes reaches its step limit before the budget.
 const STEP_WORK: u64 = 4;
@@ -120,7 +120,7 @@ pub(super) fn run_function(
     let free_steps = free.map_or(0, |kept| kept.checkpoint.steps());
     let (options, protects) = (
         RunOptions::default(),
-        context.has_features(MIGRATION_FEATURES),
+        context.rules.protects_library_state(),
     );
     run(context, access, options, free_steps, |vm, host, globals| {
         let call = |vm: &mut Vm<'_>, registry: &Registry| {

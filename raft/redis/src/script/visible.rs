@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 
+use crate::Context;
 use crate::arguments::is;
 use crate::command::{Command, Property};
 use crate::table::{Flag, Handler};
-use crate::{Context, RELEASE_0_3_FEATURES};
 
 /// Commands of Redis 7.2 that are not data commands here, or have subcommands that are not. For a
 /// script they are "not allowed" instead of "unknown". The list is part of the log format.
@@ -34,8 +34,8 @@ pub(super) fn find(context: &Context<'_>, arguments: &[Bytes]) -> Option<&'stati
     let is_data = matches!(command.handler, Handler::Data(_))
         && !command.has(Flag::Internal)
         && !command.is(Property::DescribesTable);
-    let is_known = context.has_features(command.first_features())
-        && (!command.is(Property::NewInScriptsIn0_3) || context.has_features(RELEASE_0_3_FEATURES));
+    let is_known = command.is_known(context.rules)
+        && (command.extras.script_rule).is_none_or(|rule| rule(context.rules));
     (is_known && (is_data || command.extras.in_script.is_some())).then_some(command)
 }
 

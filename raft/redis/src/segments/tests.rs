@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::*;
 use crate::layout::{ELEMENT, record_key};
 use crate::stored::{Body, Stored};
-use crate::testing::{self, Random, Server, numbered, split};
-use crate::{PAGES_FEATURES, Reply, Value, find_orphans};
+use crate::testing::{self, Random, Server, first_with, last_without, numbered, split};
+use crate::{Reply, Rules, Value, find_orphans};
 
 fn segments_of(server: &Server, database: u8, key: &str) -> Option<Segments> {
     let record = server
@@ -91,7 +91,11 @@ fn replies_and_notifications_equal_those_for_whole_strings() {
         ("RANGE", &["", "BYTE BYTE|-1", "BIT BIT|-1 bit"]),
         ("STEP", &["get i64|u9 BIT", "set|incrby i64|u9 BIT 0|-1|5"]),
     ];
-    let [mut whole, mut server] = [PAGES_FEATURES - 1, PAGES_FEATURES].map(|features| {
+    let [mut whole, mut server] = [
+        last_without(Rules::has_segments),
+        first_with(Rules::has_segments),
+    ]
+    .map(|features| {
         let mut server = Server::new();
         server.features = features;
         server.notify(b"KEAn");
@@ -100,7 +104,7 @@ fn replies_and_notifications_equal_those_for_whole_strings() {
     let mut segmented_count = 0;
     for (count, line) in (0..).zip(Random::new(1).lines(2_000, &templates, words)) {
         if count == 1_000 {
-            server.features = COSTS_FEATURES;
+            server.features = first_with(Rules::splits_medium_strings);
         }
         let command = split(&line);
         let [expected, found] = [&mut whole, &mut server].map(|server| {

@@ -9,7 +9,7 @@ use super::{
     whole_bytes_max,
 };
 use crate::stored::{Body, Stored};
-use crate::{COSTS_FEATURES, Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, Result};
+use crate::{Context, Deadline, Direction, Error, Kind, Result};
 
 /// Up to this many segments are read one by one, which costs less than starting a scan.
 const POINT_READS_MAX: usize = 4;
@@ -57,9 +57,9 @@ impl<'k> Text<'k> {
 
     /// Whether a change that reaches up to byte `end` needs an [`Editor`].
     pub(crate) fn needs_segments(&self, context: &Context<'_>, end: u64) -> bool {
-        let is_large = end.max(self.length() as u64) > whole_bytes_max(context.features) as u64;
+        let is_large = end.max(self.length() as u64) > whole_bytes_max(context.rules) as u64;
         let may_split = self.key.len() <= SHORT_KEY_BYTES_MAX;
-        self.is_in_segments() || (is_large && may_split && context.has_features(PAGES_FEATURES))
+        self.is_in_segments() || (is_large && may_split && context.rules.has_segments())
     }
 
     /// All bytes; `None` for an absent key.
@@ -140,7 +140,7 @@ impl<'k> Text<'k> {
         if self.exists() && old == bytes {
             return Ok(());
         }
-        if !self.is_in_segments() || !context.has_features(COSTS_FEATURES) {
+        if !self.is_in_segments() || !context.rules.rewrites_changed_segments() {
             return self.update(context, bytes);
         }
         let mut editor = Editor::new(self);

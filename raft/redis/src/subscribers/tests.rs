@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::RELEASE_0_3_FEATURES;
-use crate::testing::Server;
+use crate::Rules;
+use crate::testing::{Server, last_without};
 
 /// A node that sends its updates to a server.
 #[derive(Default)]
@@ -75,7 +75,7 @@ fn a_script_counts_the_subscribers_of_all_nodes() {
 fn below_their_feature_version_the_counts_are_not_read() {
     let mut server = Server::new();
     two_nodes(&mut server);
-    server.features = RELEASE_0_3_FEATURES - 1;
+    server.features = last_without(Rules::counts_subscribers);
     let published = server.outcome("publish news m");
     // The work that release 0.2.0 charges.
     assert_eq!((published.reply, published.work), (Reply::Integer(0), 475));

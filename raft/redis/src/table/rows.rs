@@ -11,6 +11,7 @@
 //!
 //! A handler is a function, or a closure in parentheses. It receives the context and the arguments,
 //! and then the parameters that its row gives it. The optional extras are fields of `Extras`.
+//! A new data command has the extra `rule`, which hides it from older feature versions.
 //!
 //! The words are variants of `Flag`, `Property`, `Keys`, `KeyAccess` and `Route`. The access is what
 //! a user needs:

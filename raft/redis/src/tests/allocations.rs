@@ -2,12 +2,12 @@
 
 use kelp_wire::RespVersion;
 
-use crate::testing::{Server, split};
-use crate::{Context, Overlay, RELEASE_0_3_FEATURES, Reply, Request};
+use crate::testing::{Server, last_without, split};
+use crate::{Context, Overlay, Reply, Request, Rules};
 
 fn server() -> Server {
     let mut server = Server::new();
-    server.features = RELEASE_0_3_FEATURES;
+    server.features = last_without(Rules::has_pages);
     for line in ["set s# v", "hset h f# v", "rpush l #", "xadd x * f #"] {
         server.run_each(line, 0..200);
     }

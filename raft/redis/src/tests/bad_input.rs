@@ -14,8 +14,8 @@ use crate::command::Command;
 use crate::context::ROW_WORK;
 use crate::layout::{owner_of, put_varint, record_key};
 use crate::table::{self, Flag, Handler};
-use crate::testing::{Random, Server, split};
-use crate::{Context, Event, Kind, Overlay, Reply, Request};
+use crate::testing::{Random, Server, first_with, split};
+use crate::{Context, Event, Kind, Overlay, Reply, Request, Rules};
 
 const KEYS: &str = "s n t p h l k e i z y g x d ''";
 const NUMBERS: &str = "0 1 -1 2 -2 5 64 -0 0.5 100000 2147483647 -2147483648 4294967295 4294967296 \
@@ -109,7 +109,7 @@ fn for_each_example(
     let rounds: u64 = std::env::var("KELP_REDIS_ROUNDS").map_or(1, |text| text.parse().unwrap());
     let (mut generator, mut failures) = (Generator::new(rounds), BTreeMap::new());
     let unconverted = Server {
-        features: crate::PAGES_FEATURES,
+        features: first_with(Rules::has_pages),
         ..super::fixture_in(Server::without_pages(), 2)
     };
     for fixture in [fixture(2), fixture(128), unconverted] {
@@ -150,7 +150,7 @@ fn check(server: &mut Server, command: &[Bytes]) {
         return;
     };
     assert!(spec.keys_of(command).len() < command.len());
-    if server.features < spec.first_features() {
+    if !spec.is_known(Rules::at(server.features)) {
         return;
     }
     let may_write = spec.has(Flag::Write) || spec.has(Flag::MayWrite);

@@ -4,11 +4,8 @@ use std::cell::Cell;
 
 use kelp_wire::RespVersion;
 
-use crate::testing::{Counted, Random, split};
-use crate::{
-    COSTS_FEATURES, Context, Direction, Environment, MemoryStore, Overlay, PAGES_FEATURES,
-    PARTS_FEATURES, Request, table,
-};
+use crate::testing::{Counted, Random, first_with, split};
+use crate::{Context, Direction, Environment, MemoryStore, Overlay, Request, Rules, table};
 
 thread_local! {
     static IS_ORACLE: Cell<bool> = const { Cell::new(false) };
@@ -74,7 +71,7 @@ impl Replica {
                 ..self.environment
             };
             let context = Context::new(&self.store, &mut self.overlay, environment, 0);
-            let outcome = context.at_features(self.features).run(|context| {
+            let outcome = context.with_rules(Rules::at(self.features)).run(|context| {
                 let result = context.call(table::resolve(&arguments)?, &arguments);
                 charges.push(context.work());
                 result
@@ -96,7 +93,7 @@ impl Replica {
         let context = Context::new(&store, &mut self.overlay, self.environment, 0);
         let request = Request::command(split(line), RespVersion::V2);
         let outcome = context
-            .at_features(self.features)
+            .with_rules(Rules::at(self.features))
             .execute(&request)
             .unwrap();
         let held = (self.overlay.written_bytes(), self.overlay.added_bytes(256));
@@ -118,7 +115,10 @@ fn rows_replies_changes_and_charges_equal_those_of_the_oracle_and_each_step_roll
         ("SCORED", &["0|1|2|3.5 NAME"]),
         ("RARE", RARE),
     ];
-    for (features, inline_count_max) in [(PAGES_FEATURES, 16), (COSTS_FEATURES, 3)] {
+    for (features, inline_count_max) in [
+        (first_with(Rules::has_pages), 16),
+        (first_with(Rules::has_large_set_trees), 3),
+    ] {
         compare(features, inline_count_max, COMMANDS, &words);
     }
 }
@@ -154,7 +154,7 @@ fn a_kept_collection_follows_each_other_change_of_its_key() {
             ("NAME", &["a|b|c|1|2|3|4|5"]),
         ];
         compare(
-            PARTS_FEATURES,
+            first_with(Rules::scans_small_trees),
             3,
             &["OWN", "OWN", "OWN", "OWN", "OTHER"],
             &words,

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 
 use crate::layout::{owner_of, record_key};
-use crate::testing::{Random, Server, assert_golden, numbered, sort_items, split};
-use crate::{PAGES_FEATURES, Reply, Value, inspect_collections};
+use crate::testing::{
+    Random, Server, assert_golden, first_with, last_without, numbered, sort_items, split,
+};
+use crate::{Reply, Rules, Value, inspect_collections};
 
 const WORDS: &[(&str, &[&str])] = &[
     ("N", &["0|1|2|3|4|5|6|7|8|9"]),
@@ -109,7 +111,7 @@ fn replies_are_the_same_in_rows_in_pages_and_during_the_conversion() {
                     add_numbers(server, "hset h", "m# #", 0..60);
                     add_numbers(server, "sadd s", "m#", 0..60);
                 }
-                pages.features = PAGES_FEATURES;
+                pages.features = first_with(Rules::has_pages);
             }
             if at == 300 {
                 maintain_all(&mut pages);
@@ -160,7 +162,7 @@ fn the_leader_converts_in_steps_that_no_client_notices() {
         server.call(command.clone()).reply,
         Reply::Error(_)
     ));
-    server.features = PAGES_FEATURES;
+    server.features = first_with(Rules::has_pages);
     // The walk also passes the segments of a string.
     server.run("setbit bits 10000000 1");
     for finished in [0, 2, 2, 2, 3] {
@@ -181,7 +183,7 @@ fn writes_alone_convert_a_collection() {
     let mut server = old_server(128);
     add_numbers(&mut server, "zadd z", "# m#", 0..320);
     add_numbers(&mut server, "hset h", "f# #", 0..320);
-    server.features = PAGES_FEATURES;
+    server.features = first_with(Rules::has_pages);
     server.run_each("zincrby z 1 m#", 0..20);
     server.run_each("hincrby h f# 1", 0..20);
     assert_eq!(due(&server), [""; 0]);
@@ -191,7 +193,7 @@ fn writes_alone_convert_a_collection() {
 fn a_set_moves_to_rows_when_it_outgrows_pages_and_back_when_it_shrinks() {
     // Pages hold up to 512 members here.
     let mut server = Server::with_inline_count_max(1);
-    server.features = crate::COSTS_FEATURES - 1;
+    server.features = last_without(Rules::has_large_set_trees);
     let mut reference = old_server(1);
     let mut change = |server: &mut Server, command, numbers: std::ops::Range<usize>| {
         add_numbers(server, command, "m#", numbers.clone());
@@ -230,7 +232,7 @@ fn one_command_creates_a_collection_beyond_the_limit_of_pages_as_cheaply_as_rows
         // Pages hold up to 512 members here.
         let line = format!("{command} {}", numbered(words, 0..1_000).join(" "));
         let (mut rows, mut pages) = (old_server(1), old_server(1));
-        pages.features = PAGES_FEATURES;
+        pages.features = first_with(Rules::has_pages);
         assert_eq!(pages.outcome(&line).work, rows.outcome(&line).work);
         assert_eq!(pages.store, rows.store);
     }
@@ -293,7 +295,7 @@ fn a_staged_copy_converts_first_and_notices_a_conversion_between_its_steps() {
     let mut server = old_server(128);
     add_numbers(&mut server, "zadd z", "# m#", 0..6_000);
     let state = step(&mut server, &Bytes::new()).unwrap();
-    server.features = PAGES_FEATURES;
+    server.features = first_with(Rules::has_pages);
     let mut undisturbed = server.clone();
     maintain_all(&mut server);
     assert!(
@@ -334,7 +336,7 @@ fn commands_on_pages_read_and_write_few_rows() {
 fn stored_rows_match_the_golden_file() {
     let mut server = old_server(2);
     add_numbers(&mut server, "zadd converting", "# #", 0..20);
-    server.features = PAGES_FEATURES;
+    server.features = first_with(Rules::has_pages);
     server.run("zadd converting 0 a");
     server.run("zadd sorted -inf a 1 b 2 c 3 d 1e9 e");
     server.run(&format!("hset hash a 1 b 2 c {}", "v".repeat(256)));

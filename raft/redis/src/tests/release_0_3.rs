@@ -5,12 +5,12 @@ use kelp_wire::RespVersion;
 
 use super::{NEW_EXAMPLES, fixture};
 use crate::acl::Rights;
-use crate::testing::{Random, Server, assert_as_recorded, split};
-use crate::{RELEASE_0_3_FEATURES, Reply, Request, reply_if_in_effect, table};
+use crate::testing::{Random, Server, assert_as_recorded, first_with, split};
+use crate::{Reply, Request, Rules, reply_if_in_effect, table};
 
 fn before_0_3() -> Server {
     Server {
-        features: RELEASE_0_3_FEATURES - 1,
+        features: 8,
         ..fixture(128)
     }
 }
@@ -19,14 +19,20 @@ fn before_0_3() -> Server {
 fn new_commands_and_options_are_errors_without_effect_below_version_9() {
     let mut server = before_0_3();
     for command in NEW_EXAMPLES.lines().map(split) {
-        assert!(table::resolve(&command).unwrap().needs_0_3(&command));
+        assert_eq!(
+            table::resolve(&command).unwrap().needed_features(&command),
+            9
+        );
         let outcome = server.call(command.clone());
         assert!(matches!(outcome.reply, Reply::Error(_)), "{command:?}");
         assert_eq!(server.cost.1, 0);
     }
     for line in ["xadd x 9 acked delref", "xread streams + 0", "bitop or d s"] {
         let command = split(line);
-        assert!(!table::resolve(&command).unwrap().needs_0_3(&command));
+        assert_eq!(
+            table::resolve(&command).unwrap().needed_features(&command),
+            0
+        );
     }
 }
 
@@ -104,7 +110,7 @@ fn a_scan_continues_when_the_feature_version_rises() {
     for (command, count) in [("scan", 303), ("sscan e", 300)] {
         let (mut server, mut cursor, mut found) = (with_many_elements(), Bytes::from("0"), 0);
         for page in 0.. {
-            server.features = RELEASE_0_3_FEATURES - u32::from(page < 5);
+            server.features = first_with(Rules::has_short_cursors) - u32::from(page < 5);
             let reply = server.call_with(command, cursor).reply;
             let Reply::Array(parts) = reply else {
                 panic!("{reply:?}")

@@ -3,14 +3,18 @@
 use bytes::Bytes;
 use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
-use crate::testing::{Server, split, transaction};
-use crate::{Reply, SIZES_FEATURES, WORK_MAX};
+use crate::testing::{Server, first_with, last_without, split, transaction};
+use crate::{Reply, Rules, WORK_MAX};
 
 const MIB: usize = 1 << 20;
 
 /// A server at the version before, and one at this version. Each has the list `l` of one MiB.
 fn servers() -> [Server; 2] {
-    [SIZES_FEATURES - 1, SIZES_FEATURES].map(|features| {
+    [
+        last_without(Rules::has_large_values),
+        first_with(Rules::has_large_values),
+    ]
+    .map(|features| {
         let mut server = Server::new();
         server.features = features;
         server.call_with("rpush l", vec![b'x'; MIB]);

@@ -7,7 +7,7 @@ use super::{EXAMPLES_23, fixture};
 use crate::acl::Rights;
 use crate::shard::SlotCheck;
 use crate::testing::{Random, Server, assert_as_recorded_at, split, transaction};
-use crate::{EXACT_FEATURES, MIGRATION_FEATURES, Reply, Request, table};
+use crate::{EXACT_FEATURES, MIGRATION_FEATURES, Reply, Request, Rules, table};
 
 fn needed_features(line: &str) -> u32 {
     let command = split(line);
@@ -90,7 +90,7 @@ fn below_the_version_no_check_sees_the_keys_of_a_new_command() {
         let mut overlay = crate::Overlay::default();
         let context = crate::Context::new(&server.store, &mut overlay, environment, 0);
         let context = context
-            .at_features(server.features)
+            .with_rules(Rules::at(server.features))
             .with_slot_check(Some(&slots));
         let reply = context.execute_as(&request, Some(&rights)).unwrap().reply;
         let text = String::from_utf8(reply.encode(RespVersion::V2).to_vec()).unwrap();

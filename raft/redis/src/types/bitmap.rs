@@ -15,20 +15,17 @@ use bytes::Bytes;
 use crate::arguments::{integer, keyword};
 use crate::segments::Text;
 use crate::table::commands;
-use crate::{
-    Class, Context, EXACT_FEATURES, Error, Kind, MIGRATION_FEATURES, PAGES_FEATURES,
-    RELEASE_0_3_FEATURES, Reply, Result, keys,
-};
+use crate::{Class, Context, Error, Kind, Reply, Result, Rules, keys};
 
 commands! {
     Bitmap:
     "bitcount" -2 [ReadOnly; PassesValues] OneKey: Read, View => bitcount, "2.6.0"
-        "Counts the bits that are 1." { has_option_of_23: |arguments| arguments.len() == 3 };
+        "Counts the bits that are 1." { option_rule: (Rules::counts_bits_to_end, |arguments| arguments.len() == 3) };
     "bitfield" -2 [Write DenyOom] OneKey: ReadWrite, Log => field::bitfield, "3.2.0"
         "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
     "bitop" -4 [Write DenyOom] Range(2, -1, 1): Write Read, Log => bitop, "2.6.0"
-        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_new_operation(&arguments[1]) };
+        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_comparison(&arguments[1]) };
     "bitpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
     "setbit" 4 [Write DenyOom; GrowsToBitOffset] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
@@ -42,7 +39,7 @@ fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     }
     let (start, stop) = match &arguments[2..] {
         [] => (0, -1),
-        [start] if context.has_features(MIGRATION_FEATURES) => (integer(start)?, -1),
+        [start] if context.rules.counts_bits_to_end() => (integer(start)?, -1),
         [start, stop] | [start, stop, _] => (integer(start)?, integer(stop)?),
         _ => return Err(Error::syntax()),
     };
@@ -121,13 +118,13 @@ fn bit_parts<'a>(
 
 fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (key, sources) = (&arguments[2], &arguments[3..]);
-    if context.has_features(PAGES_FEATURES)
+    if context.rules.has_segments()
         && let Some(reply) = sparse::bitop(context, &keyword(&arguments[1]), key, sources)?
     {
         return Ok(reply);
     }
     let result = match &keyword(&arguments[1])[..] {
-        name if is_new_operation(name) && !context.has_features(RELEASE_0_3_FEATURES) => {
+        name if is_comparison(name) && !context.rules.has_bitop_comparisons() => {
             return Err(Error::syntax());
         }
         b"diff" => with_others(context, "DIFF", sources, |first, any| first & !any)?,
@@ -155,8 +152,8 @@ fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     Ok(Reply::count(result.len()))
 }
 
-/// Whether an operation of BITOP needs feature version 9.
-fn is_new_operation(name: &[u8]) -> bool {
+/// Whether an operation of BITOP needs `Rules::has_bitop_comparisons`.
+fn is_comparison(name: &[u8]) -> bool {
     matches!(&keyword(name)[..], b"diff" | b"diff1" | b"andor" | b"one")
 }
 
@@ -224,7 +221,7 @@ fn combine(
         let cleared = source.len()..result.len().min(clearable).max(source.len());
         clearable = clearable.min(source.len());
         // Reading the source was charged; the rest of the result was not.
-        context.charge(if context.has_features(EXACT_FEATURES) {
+        context.charge(if context.rules.charges_cleared_bytes_only() {
             cleared.len()
         } else {
             result.len().saturating_sub(source.len())

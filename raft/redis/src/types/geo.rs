@@ -13,7 +13,7 @@ use kelp_wire::RespVersion;
 
 use super::sorted_set::{AddOptions, SortedSet};
 use crate::table::commands;
-use crate::{Context, Error, Reply, Result};
+use crate::{Context, Error, Reply, Result, Rules};
 use query::Form;
 use sphere::Point;
 
@@ -31,9 +31,9 @@ commands! {
     "georadiusbymember_ro" -5 [ReadOnly] OneKey: Read, View => search::read(Form::RadiusByMember), "3.2.10"
         "Returns the members near a member.";
     "geosearch" -7 [ReadOnly] OneKey: Read, View => search::read(Form::Search), "6.2.0"
-        "Returns the members in a circle, a box or a polygon." { has_option_of_23: |arguments| query::has_polygon(&arguments[2..]) };
+        "Returns the members in a circle, a box or a polygon." { option_rule: (Rules::has_polygon_search, |arguments| query::has_polygon(&arguments[2..])) };
     "geosearchstore" -8 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Log => search::read_or_store(Form::Search), "6.2.0"
-        "Stores the result of GEOSEARCH." { has_option_of_23: |arguments| query::has_polygon(&arguments[3..]) };
+        "Stores the result of GEOSEARCH." { option_rule: (Rules::has_polygon_search, |arguments| query::has_polygon(&arguments[3..])) };
 }
 
 /// The work of decoding a geohash and measuring its distance, or of printing a point.

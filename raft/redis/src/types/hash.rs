@@ -15,7 +15,7 @@ use crate::keys::expiry::TimeForm;
 use crate::number::long_double::LongDouble;
 use crate::number::parse_integer;
 use crate::table::commands;
-use crate::{Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result, Rules};
 pub use deadlines::has_field_deadlines;
 pub(crate) use deadlines::{Purge, earliest_date, has_due_field, purge, schedule_expiry};
 use fields::{Field, Hash};
@@ -25,9 +25,9 @@ commands! {
     "hdel" -3 [Write Fast] OneKey: Write, Log => hdel, "2.0.0" "Removes fields from a hash.";
     "hexists" 3 [ReadOnly Fast] OneKey: Read, View => hexists, "2.0.0" "Checks whether a hash has a field.";
     "hexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::Seconds), "7.4.0"
-        "Gives fields a TTL in seconds." { has_option_of_23: ttl::ends_with_condition };
+        "Gives fields a TTL in seconds." { option_rule: (Rules::has_trailing_ttl_condition, ttl::ends_with_condition) };
     "hexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::UnixSeconds), "7.4.0"
-        "Gives fields a deadline in Unix seconds." { has_option_of_23: ttl::ends_with_condition };
+        "Gives fields a deadline in Unix seconds." { option_rule: (Rules::has_trailing_ttl_condition, ttl::ends_with_condition) };
     "hexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::UnixSeconds), "7.4.0" "Returns the deadlines of fields in Unix seconds.";
     "hget" 3 [ReadOnly Fast] OneKey: Read, View => hget, "2.0.0" "Reads one field.";
     "hgetall" 2 [ReadOnly] OneKey: Read, View => hgetall, "2.0.0" "Lists the fields of a hash with their values.";
@@ -42,9 +42,9 @@ commands! {
     "hmset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Like HSET, but replies OK.";
     "hpersist" -5 [Write Fast] OneKey: Write, Log => ttl::hpersist, "7.4.0" "Removes the deadlines of fields.";
     "hpexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::Millis), "7.4.0"
-        "Gives fields a TTL in milliseconds." { has_option_of_23: ttl::ends_with_condition };
+        "Gives fields a TTL in milliseconds." { option_rule: (Rules::has_trailing_ttl_condition, ttl::ends_with_condition) };
     "hpexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::UnixMillis), "7.4.0"
-        "Gives fields a deadline in Unix milliseconds." { has_option_of_23: ttl::ends_with_condition };
+        "Gives fields a deadline in Unix milliseconds." { option_rule: (Rules::has_trailing_ttl_condition, ttl::ends_with_condition) };
     "hpexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::UnixMillis), "7.4.0"
         "Returns the deadlines of fields in Unix milliseconds.";
     "hpttl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::Millis), "7.4.0" "Returns the milliseconds until fields expire.";
@@ -52,7 +52,7 @@ commands! {
     "hscan" -3 [ReadOnly] OneKey: Read, View => hscan, "2.8.0" "Returns a page of the fields of a hash.";
     "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Writes fields.";
     "hsetex" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hsetex, "8.0.0"
-        "Writes fields, with a condition or a deadline." { has_option_of_23: ttl::has_key_condition };
+        "Writes fields, with a condition or a deadline." { option_rule: (Rules::has_hsetex_key_condition, ttl::has_key_condition) };
     "hsetnx" 4 [Write DenyOom Fast] OneKey: Write, Log => hsetnx, "2.0.0" "Writes a field unless it exists.";
     "hstrlen" 3 [ReadOnly Fast] OneKey: Read, View => hstrlen, "3.2.0" "Counts the bytes of a field's value.";
     "httl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::Seconds), "7.4.0" "Returns the seconds until fields expire.";

@@ -27,7 +27,7 @@ use crate::collection::Collection;
 use crate::keys::staging::ResultSource;
 use crate::route::Pop;
 use crate::table::commands;
-use crate::{Context, Kind, Reply, Result};
+use crate::{Context, Kind, Reply, Result, Rules};
 use bounds::By;
 use combine::Output;
 
@@ -56,10 +56,10 @@ commands! {
         "Stores the result of ZDIFF." { staged_result: ResultSource::SortedSets(Difference) };
     "zincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => add::zincrby, "1.2.0" "Adds a number to a member's score.";
     "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Members), "6.2.0"
-        "Returns the members that all keys have." { has_option_of_23: |arguments| combine::counts_inputs(&arguments[1..]) };
+        "Returns the members that all keys have." { option_rule: (Rules::has_aggregate_count, |arguments| combine::counts_inputs(&arguments[1..])) };
     "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Count), "7.0.0" "Counts the members that all keys have.";
     "zinterstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Intersection, Output::Store("zinterstore")), "2.0.0"
-        "Stores the result of ZINTER." { staged_result: ResultSource::SortedSets(Intersection), has_option_of_23: |arguments| combine::counts_inputs(&arguments[2..]) };
+        "Stores the result of ZINTER." { staged_result: ResultSource::SortedSets(Intersection), option_rule: (Rules::has_aggregate_count, |arguments| combine::counts_inputs(&arguments[2..])) };
     "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::count(By::Name), "2.8.9" "Counts the members between two names.";
     "zmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
         "Pops members from one end of the first key that exists.";
@@ -88,12 +88,12 @@ commands! {
         "Returns the members between two scores, highest first.";
     "zrevrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::rank(Reverse), "2.0.0" "Counts the members above a member.";
     "zscan" -3 [ReadOnly] OneKey: Read, View => lookup::zscan, "2.8.0"
-        "Returns a page of members and scores." { has_option_of_23: crate::collection::cursor::omits_scores };
+        "Returns a page of members and scores." { option_rule: (Rules::has_noscores, crate::collection::cursor::omits_scores) };
     "zscore" 3 [ReadOnly Fast] OneKey: Read, View => lookup::zscore, "1.2.0" "Returns a member's score.";
     "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::command(Union, Output::Members), "6.2.0"
-        "Returns the members that any of the keys has." { has_option_of_23: |arguments| combine::counts_inputs(&arguments[1..]) };
+        "Returns the members that any of the keys has." { option_rule: (Rules::has_aggregate_count, |arguments| combine::counts_inputs(&arguments[1..])) };
     "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Union, Output::Store("zunionstore")), "2.0.0"
-        "Stores the result of ZUNION." { staged_result: ResultSource::SortedSets(Union), has_option_of_23: |arguments| combine::counts_inputs(&arguments[2..]) };
+        "Stores the result of ZUNION." { staged_result: ResultSource::SortedSets(Union), option_rule: (Rules::has_aggregate_count, |arguments| combine::counts_inputs(&arguments[2..])) };
 }
 
 /// A run of this many members is counted before it is removed, and is cut off a tree as whole pages.

@@ -32,7 +32,7 @@ use crate::arguments::integer;
 use crate::arguments::is;
 use crate::collection::Collection;
 use crate::table::{self, commands};
-use crate::{Direction, Error, Result};
+use crate::{Direction, Error, Result, Rules};
 
 pub(crate) use export::StreamExport;
 pub(crate) use group::groups_unchanged_since;
@@ -44,18 +44,18 @@ pub(crate) use transfer::{fill, read_all};
 commands! {
     Stream:
     "xack" -4 [Write Fast] OneKey: Write, Log => pending::xack, "5.0.0" "Acknowledges pending entries of a group.";
-    "xackdel" -6 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xackdel, "8.2.0"
-        "Acknowledges pending entries and removes them from the stream.";
+    "xackdel" -6 [Write Fast] OneKey: Write, Log => references::xackdel, "8.2.0"
+        "Acknowledges pending entries and removes them from the stream." { rule: Rules::has_reference_policies };
     "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0"
-        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy, has_option_of_23: add::is_idempotent };
+        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy, option_rule: (Rules::has_stream_producers, add::is_idempotent) };
     "xautoclaim" -6 [Write; CollectsReads] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
         "Finds idle pending entries and gives them to a consumer.";
-    "xcfgset" -2 [Write Fast; NewInVersion23] OneKey: Write, Log => idempotence::xcfgset, "8.6.0"
-        "Sets how long a stream remembers the ids of IDMP, and how many.";
+    "xcfgset" -2 [Write Fast] OneKey: Write, Log => idempotence::xcfgset, "8.6.0"
+        "Sets how long a stream remembers the ids of IDMP, and how many." { rule: Rules::has_stream_producers };
     "xclaim" -6 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
     "xdel" -3 [Write Fast] OneKey: Write, Log => trim::xdel, "5.0.0" "Removes entries by id.";
-    "xdelex" -5 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xdelex, "8.2.0"
-        "Removes entries by id, with a policy for the groups that need them.";
+    "xdelex" -5 [Write Fast] OneKey: Write, Log => references::xdelex, "8.2.0"
+        "Removes entries by id, with a policy for the groups that need them." { rule: Rules::has_reference_policies };
     "xgroup" -2 [] NoKey, Container, "5.0.0" "Manages consumer groups.";
     "xgroup|create" -5 [Write DenyOom] Range(2, 2, 1): Write, Log => manage::create, "5.0.0"
         "Adds a group that reads after an id.";
@@ -66,8 +66,8 @@ commands! {
     "xgroup|destroy" 4 [Write] Range(2, 2, 1): Write, Log => manage::destroy, "5.0.0" "Removes a group with its consumers.";
     "xgroup|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
     "xgroup|setid" -5 [Write] Range(2, 2, 1): Write, Log => manage::set_id, "5.0.0" "Sets the id after which a group reads.";
-    "xidmprecord" 5 [Write DenyOom Fast; NewInVersion23] OneKey: Write, Log => idempotence::xidmprecord, "8.6.2"
-        "Remembers an id of IDMP for an existing entry.";
+    "xidmprecord" 5 [Write DenyOom Fast] OneKey: Write, Log => idempotence::xidmprecord, "8.6.2"
+        "Remembers an id of IDMP for an existing entry." { rule: Rules::has_stream_producers };
     "xinfo" -2 [] NoKey, Container, "5.0.0" "Describes streams.";
     "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1): Read, View => info::consumers, "5.0.0" "Describes each consumer of a group.";
     "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1): Read, View => info::groups, "5.0.0" "Describes each group of a stream.";
@@ -75,8 +75,8 @@ commands! {
     "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1): Read, View => info::stream, "5.0.0"
         "Describes a stream, with FULL also its contents.";
     "xlen" 2 [ReadOnly Fast] OneKey: Read, View => read::xlen, "5.0.0" "Counts the entries.";
-    "xnack" -7 [Write Fast; NewIn0_3] OneKey: Write, Log => release::xnack, "8.8.0"
-        "Releases pending entries, so that any consumer can claim them.";
+    "xnack" -7 [Write Fast] OneKey: Write, Log => release::xnack, "8.8.0"
+        "Releases pending entries, so that any consumer can claim them." { rule: Rules::has_xnack };
     "xpending" -3 [ReadOnly] OneKey: Read, View => pending::xpending, "5.0.0" "Counts or lists the pending entries of a group.";
     "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Forward), "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"

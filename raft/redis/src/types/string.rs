@@ -14,7 +14,7 @@ use crate::route::Opcode;
 use crate::route::Opcode::Key;
 use crate::segments::Text;
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Class, Context, Error, Kind, Reply, Result, Rules};
 
 commands! {
     String:
@@ -26,8 +26,8 @@ commands! {
         "Subtracts from an integer.";
     "delex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::delex, "8.4.0"
         "Removes a key if its value or revision meets a condition." { compares_revision: replace::delex_compares_revision };
-    "delifeq" 3 [Write Fast; NewIn0_3] OneKey: ReadWrite, Log => replace::delifeq, "9.0.0"
-        "Removes a string if it equals a value.";
+    "delifeq" 3 [Write Fast] OneKey: ReadWrite, Log => replace::delifeq, "9.0.0"
+        "Removes a string if it equals a value." { rule: Rules::has_delifeq };
     "digest" 2 [ReadOnly Fast] OneKey: Read, View => digest, "8.4.0" "Returns the XXH3 hash of a string.";
     "get" 2 [ReadOnly Fast] OneKey: Read, Opcode(Opcode::Get) => get, "1.0.0" "Returns a string.";
     "getdel" 2 [Write Fast] OneKey: ReadWrite, Log => replace::getdel, "6.2.0" "Returns a string and removes it.";
@@ -39,15 +39,15 @@ commands! {
     "incrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => add(Sign::Plus), "1.0.0"
         "Adds to an integer.";
     "incrbyfloat" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => incrbyfloat, "2.6.0" "Adds to a floating-point number.";
-    "increx" -2 [Write DenyOom Fast; NewInVersion23] OneKey: ReadWrite, Log => bounded::increx, "8.8.0"
-        "Adds to a number within bounds, and optionally changes its TTL.";
+    "increx" -2 [Write DenyOom Fast] OneKey: ReadWrite, Log => bounded::increx, "8.8.0"
+        "Adds to a number within bounds, and optionally changes its TTL." { rule: Rules::has_increx };
     "lcs" -3 [ReadOnly] Range(1, 2, 1): Read, View => subsequence::lcs, "7.0.0"
         "Returns the longest common subsequence of two strings.";
     "mget" -2 [ReadOnly Fast; AtomicPerSlot] Range(1, -1, 1): Read, View => mget, "1.0.0" "Returns several strings.";
     "mset" -3 [Write DenyOom] Range(1, -1, 2): Write, Opcode(Opcode::MultiSet) => replace::mset, "1.0.1"
         "Stores several strings.";
-    "msetex" -4 [Write DenyOom; NewIn0_3] Found(replace::msetex_keys): Write, Log => replace::msetex, "8.4.0"
-        "Stores several strings, with an optional condition and TTL.";
+    "msetex" -4 [Write DenyOom] Found(replace::msetex_keys): Write, Log => replace::msetex, "8.4.0"
+        "Stores several strings, with an optional condition and TTL." { rule: Rules::has_msetex };
     "msetnx" -3 [Write DenyOom] Range(1, -1, 2): Write, Log => replace::msetnx, "1.0.1"
         "Stores several strings if all keys are absent.";
     "psetex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Millis))) => replace::setex(TimeForm::Millis), "2.6.0"

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_redis::Rules;
 
 use super::stored::{
     Row, authority_row, put_authority, put_list, put_revocation, put_short, read_authority,
@@ -12,7 +13,6 @@ use super::{
     AUTHORITIES_MAX, AccessTable, Authority, CertificateId, REMOVED_CERTIFICATES_MAX,
     REVOCATIONS_MAX, Revocation, SerialId, USERS_MAX, User, UserId,
 };
-use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{DecodeError, SliceReader};
 
 /// The body of the log command `access`. It writes an audit record, and may change the table.
@@ -55,12 +55,17 @@ pub enum AccessChange {
 impl AccessChange {
     /// The feature version from which members can read it.
     pub fn needed_features(&self) -> u32 {
+        Rules::first_version_with(|rules| self.is_known(rules))
+    }
+
+    /// Whether a program that has only `rules` can decode it.
+    pub(crate) fn is_known(&self, rules: Rules) -> bool {
         match self {
-            Self::SetUser(user) if user.rights.has_rules_of_23() => MIGRATION_FEATURES,
+            Self::SetUser(user) if user.rights.needs_selectors() => rules.has_acl_selectors(),
             Self::SetUser(user) if !user.rights.root().scope_rules().is_empty() => {
-                RELEASE_0_3_FEATURES
+                rules.has_scoped_users()
             }
-            _ => ACCESS_FEATURES,
+            _ => rules.has_access(),
         }
     }
 
@@ -173,10 +178,10 @@ impl AccessCommand {
 
 impl AccessTable {
     /// Checks that a change keeps the invariants and limits at the Unix time `now`.
-    pub fn check(&self, change: &AccessChange, now: u64, features: u32) -> Result<(), ChangeError> {
+    pub fn check(&self, change: &AccessChange, now: u64, rules: Rules) -> Result<(), ChangeError> {
         let count = self.removed_certificates.len() + self.certificates_lost_by(change).len();
-        let keeps_all =
-            features >= MIGRATION_FEATURES || (features >= EXACT_FEATURES && self.is_legacy_on());
+        let keeps_all = rules.keeps_removed_certificates()
+            || (rules.records_removed_certificates() && self.is_legacy_on());
         if count > REMOVED_CERTIFICATES_MAX && keeps_all {
             return Err(ChangeError::TooManyRemoved);
         }
@@ -216,9 +221,9 @@ impl AccessTable {
     }
 
     /// Makes a checked change that is not only a record, and returns the rows to store.
-    pub fn change(&mut self, change: AccessChange, now: u64, features: u32) -> Vec<Row> {
+    pub fn change(&mut self, change: AccessChange, now: u64, rules: Rules) -> Vec<Row> {
         let mut rows = Vec::new();
-        if features >= EXACT_FEATURES {
+        if rules.records_removed_certificates() {
             self.update_removed_certificates(&change, &mut rows);
         }
         match change {

@@ -163,9 +163,11 @@ impl AccessTable {
 
 #[cfg(test)]
 mod tests {
+    use kelp_redis::Rules;
+
     use super::*;
     use crate::access::{AccessChange, ChangeError};
-    use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
+    use crate::features::EXACT_FEATURES;
 
     #[test]
     fn no_change_removes_a_built_in_user_or_weakens_admin() {
@@ -173,14 +175,14 @@ mod tests {
         for name in ["default", "admin", "legacy"] {
             let removal = AccessChange::DeleteUsers(vec![name.into()]);
             assert_eq!(
-                table.check(&removal, 0, EXACT_FEATURES),
+                table.check(&removal, 0, Rules::at(EXACT_FEATURES)),
                 Err(ChangeError::BuiltIn(name.into()))
             );
         }
         let check = |change: fn(&mut User)| {
             let mut admin = User::clone(table.user("admin").unwrap());
             change(&mut admin);
-            table.check(&AccessChange::SetUser(admin), 0, EXACT_FEATURES)
+            table.check(&AccessChange::SetUser(admin), 0, Rules::at(EXACT_FEATURES))
         };
         assert_eq!(check(|_| ()), Ok(()));
         let refused = Err(ChangeError::Admin);
@@ -203,16 +205,16 @@ mod tests {
             certificates: vec!["app".to_owned()],
             ..User::new("app")
         };
-        table.change(AccessChange::SetUser(user), 0, EXACT_FEATURES);
+        table.change(AccessChange::SetUser(user), 0, Rules::at(EXACT_FEATURES));
         let removal = AccessChange::DeleteUsers(vec!["app".into()]);
         let refused = Err(ChangeError::TooManyRemoved);
-        assert_eq!(table.check(&removal, 0, EXACT_FEATURES), refused);
-        table.change(AccessChange::Enable, 0, EXACT_FEATURES);
-        assert_eq!(table.check(&removal, 0, MIGRATION_FEATURES), refused);
+        assert_eq!(table.check(&removal, 0, Rules::at(EXACT_FEATURES)), refused);
+        table.change(AccessChange::Enable, 0, Rules::at(EXACT_FEATURES));
+        assert_eq!(table.check(&removal, 0, Rules::NEWEST), refused);
         let off = AccessChange::SetUser(User::clone(table.user("app").unwrap()));
-        assert_eq!(table.check(&off, 0, MIGRATION_FEATURES), Ok(()));
-        assert_eq!(table.check(&removal, 0, EXACT_FEATURES), Ok(()));
-        table.change(removal, 0, EXACT_FEATURES);
+        assert_eq!(table.check(&off, 0, Rules::NEWEST), Ok(()));
+        assert_eq!(table.check(&removal, 0, Rules::at(EXACT_FEATURES)), Ok(()));
+        table.change(removal, 0, Rules::at(EXACT_FEATURES));
         assert_eq!(table.removed_certificates.len(), REMOVED_CERTIFICATES_MAX);
     }
 

@@ -26,7 +26,7 @@ mod transaction;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_redis::{Kind, ScanCache, Settings};
+use kelp_redis::{Kind, Rules, ScanCache, Settings};
 use kelp_seams::mutant;
 use kelp_storage::{Cached, IndexedBatch, ReadView};
 
@@ -34,8 +34,7 @@ use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
-use crate::features::OWN_COMMANDS_FEATURES;
-use crate::features::{REDIS_FEATURES, RELAY_FEATURES, RELEASE_0_3_FEATURES, needed_by};
+use crate::features::is_known;
 use crate::model::{
     CommandHead, CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
@@ -72,8 +71,8 @@ pub(super) struct Execution<'a> {
     pub(super) changes: Vec<Change>,
     /// Work of the entry so far, at most about [`ENTRY_WORK_MAX`].
     pub(super) work: usize,
-    /// The feature version, including raises by earlier commands of this entry.
-    pub(super) features: u32,
+    /// Those of the feature version, including raises by earlier commands of this entry.
+    pub(super) rules: Rules,
     /// The range that is to be hashed once the entry is executed.
     pub(super) hash_range: Option<HashRange>,
     /// The random bytes of the epoch that begins with the entry.
@@ -113,7 +112,7 @@ impl Execution<'_> {
             let reply = match command.and_then(|command| self.authenticate(&command)) {
                 Ok(command)
                     if command.head.flags & CommandHead::NUMBERED != 0
-                        && self.features >= RELAY_FEATURES =>
+                        && self.rules.has_numbered_commands() =>
                 {
                     self.run_for_relay(sub_batch.id.node, command)?
                 }
@@ -123,7 +122,7 @@ impl Execution<'_> {
                 },
                 Err(status) => CommandReply::of(status),
             };
-            if reply.status == ReplyStatus::TryAgain && self.features >= RELEASE_0_3_FEATURES {
+            if reply.status == ReplyStatus::TryAgain && self.rules.defers_commands() {
                 replies.resize(count, CommandReply::of(ReplyStatus::Deferred));
                 break;
             }
@@ -168,14 +167,14 @@ impl Execution<'_> {
         node: NodeId,
         command: &CommandRef<'_>,
     ) -> Result<CommandReply, StateError> {
-        if needed_by(command.head.opcode) > self.features {
+        if !is_known(command.head.opcode, self.rules) {
             return Ok(CommandReply::of(ReplyStatus::UnknownOpcode));
         }
         let operation = match OperationRef::decode_bare(command) {
             Ok(operation) => operation,
             Err(error) => return Ok(CommandReply::of(refusal(error))),
         };
-        if self.features < OWN_COMMANDS_FEATURES
+        if !self.rules.increments_in_transactions()
             && matches!(operation, OperationRef::Transaction(steps) if steps.has_increment())
         {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
@@ -357,10 +356,10 @@ impl Execution<'_> {
     /// The work of a pass over the batch. Replicas differ in how many entries share a batch, so only
     /// this entry's operations may count. Older feature versions count all.
     fn batch_work(&self) -> usize {
-        if self.features < REDIS_FEATURES {
-            self.batch.len()
-        } else {
+        if self.rules.charges_own_writes_only() {
             self.batch.len() - self.batch_start
+        } else {
+            self.batch.len()
         }
     }
 
@@ -406,7 +405,7 @@ impl Execution<'_> {
     }
 
     fn check_record(&self, key: &[u8], value_bytes: usize) -> Option<ReplyStatus> {
-        let value_bytes_max = self.limits.value_bytes_max_at(self.features);
+        let value_bytes_max = self.limits.value_bytes_max_at(self.rules);
         if key.is_empty() {
             Some(ReplyStatus::KeyEmpty)
         } else if key.len() > self.limits.key_bytes_max as usize {

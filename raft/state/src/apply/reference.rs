@@ -11,6 +11,7 @@ mod records;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 
 use super::execute::access::needs_user;
 use crate::access::{AccessCommand, AccessTable, Credential, UserId, is_allowed};
@@ -386,13 +387,14 @@ impl ReferenceModel {
         }
         if self
             .access
-            .check(&command.change, now, self.features)
+            .check(&command.change, now, Rules::at(self.features))
             .is_err()
         {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
         if !command.change.is_audit_only() {
-            self.access.change(command.change, now, self.features);
+            self.access
+                .change(command.change, now, Rules::at(self.features));
         }
         CommandReply::done(revision)
     }

@@ -31,7 +31,6 @@ use bytes::Bytes;
 use kelp_storage::Direction;
 
 use super::*;
-use crate::features::{ACCESS_FEATURES, PAGES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::*;
 use crate::state::StateKey;
 use crate::testing::operations::{
@@ -39,7 +38,7 @@ use crate::testing::operations::{
     set_expiring, swap, sweep, transaction,
 };
 use crate::testing::redis::{operation_of, redis, request, split};
-use crate::testing::{entry, id, sub_batch};
+use crate::testing::{entry, first_with, id, last_without, sub_batch};
 use replica::{NOW, Replica, position};
 
 fn put(key: &[u8], value: &[u8]) -> Command {

@@ -5,15 +5,15 @@ mod exact;
 mod replaced;
 mod usage;
 
+use kelp_redis::Rules;
 use kelp_storage::IndexedBatch;
 
 use super::*;
-use crate::features::PAGES_FEATURES;
 use crate::model::{Deadline, Operation, SWEEP_KEYS_MAX};
 use crate::state::ScanRange;
 use crate::testing::operations::{clock, raise, remove, set, sweep};
 use crate::testing::redis::{FlushedState, redis};
-use crate::testing::{entry, id, position, sub_batch};
+use crate::testing::{entry, first_with, id, position, sub_batch};
 
 /// A state with its counts.
 struct Counted {
@@ -27,7 +27,7 @@ struct Counted {
 impl Counted {
     fn new() -> Self {
         let mut counted = Self::on(FlushedState::default(), 1_800_000_000_000);
-        counted.apply(&[raise(PAGES_FEATURES)]);
+        counted.apply(&[raise(first_with(Rules::has_pages))]);
         counted
     }
 

@@ -6,6 +6,7 @@
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_redis::Rules;
 
 use super::codec::{SliceReader, length_u32};
 use super::command::CommandOpcode;
@@ -133,7 +134,7 @@ impl<'a> TransactionRef<'a> {
         parts.iter()
     }
 
-    /// Whether it has a step that needs [`crate::OWN_COMMANDS_FEATURES`].
+    /// Whether it has a step that needs [`Rules::increments_in_transactions`].
     pub fn has_increment(&self) -> bool {
         let mut steps = self.operations(true).chain(self.operations(false));
         steps.any(|step| matches!(step, OperationRef::Increment { .. }))
@@ -187,11 +188,11 @@ pub(crate) struct TransactionReply {
 pub(crate) struct ReplyFull;
 
 impl TransactionReply {
-    pub(crate) fn new(holds: bool, features: u32) -> Self {
+    pub(crate) fn new(holds: bool, rules: Rules) -> Self {
         Self {
             bytes: BytesMut::from(&[u8::from(holds)][..]),
             values_bytes_max: VALUE_BYTES_MAX,
-            value_bytes_max: crate::features::value_bytes_max(features),
+            value_bytes_max: crate::features::value_bytes_max(rules.version()),
         }
     }
 

@@ -19,7 +19,7 @@ use kelp_redis::{
 use kelp_storage::{Cached, RangeIterator, ReadView, StorageError};
 
 use super::StateView;
-use super::redis::{features_of_reads, run_or_roll_back};
+use super::redis::{rules_of_reads, run_or_roll_back};
 use crate::shard::SlotGuard;
 
 /// The work budget: a few thousand elements or 400 pages, which take about a millisecond.
@@ -96,14 +96,14 @@ impl StateView {
         overlay: &mut Overlay,
         output: &mut BytesMut,
     ) -> std::result::Result<Option<ReadOutcome>, NotCached> {
-        let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
+        let (time, rules) = self.cached_basis().ok_or(NotCached::MayBlock)?;
         let (mut store, start) = (CachedStore::new(self.engine(), WORK_MAX), output.len());
         store.shared_record = self.shared_record.get().map(Box::as_ref);
         let result = catch_unwind(AssertUnwindSafe(|| {
             let mut environment = self.environment(time, seed);
             environment.work_max = WORK_MAX;
             Context::new(&store, overlay, environment, database)
-                .at_features(features_of_reads(features))
+                .with_rules(rules_of_reads(rules))
                 .read(call, output)
         }));
         overlay.roll_back();
@@ -138,7 +138,7 @@ impl StateView {
         call: CachedRequest<'_>,
         overlay: &mut Overlay,
     ) -> std::result::Result<Outcome, NotCached> {
-        let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
+        let (time, rules) = self.cached_basis().ok_or(NotCached::MayBlock)?;
         let mut environment = self.environment(time, call.seed);
         environment.work_max = store.work_max;
         let mut slots = None;
@@ -147,7 +147,7 @@ impl StateView {
             (environment.settings, environment.is_replicated) = (settings, true);
         }
         let mut outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
-            let context = context.at_features(features_of_reads(features));
+            let context = context.with_rules(rules_of_reads(rules));
             context
                 .with_free_cached_work()
                 .with_slot_check(slots.as_ref())

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_redis::{Direction, Environment, Overlay, Request, Rows, Span, Store};
+use kelp_redis::{Direction, Environment, Overlay, Request, Rows, Rules, Span, Store};
 use kelp_seams::Clock;
 use kelp_storage::{Cached, ReadView};
 
@@ -23,7 +23,7 @@ pub struct Fetcher<'a> {
     store: TimedStore<'a>,
     overlay: Overlay,
     environment: Environment,
-    features: u32,
+    rules: Rules,
 }
 
 /// The point reads that the engine's caches could not answer.
@@ -52,7 +52,7 @@ impl<'a> Fetcher<'a> {
                 work_max: WORK_MAX,
                 ..Environment::new(u64::MAX, time.clock.get())
             },
-            features: state.features()?,
+            rules: state.rules()?,
         })
     }
 
@@ -64,7 +64,7 @@ impl<'a> Fetcher<'a> {
             self.environment,
             database,
             |context| {
-                let context = context.at_features(self.features).without_change_events();
+                let context = context.with_rules(self.rules).without_change_events();
                 context.fetch(request)
             },
         );

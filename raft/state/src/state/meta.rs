@@ -5,6 +5,7 @@
 //! and time, and the chain record carries its own index.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_redis::Rules;
 use kelp_storage::DatabaseId;
 use kelp_storage::raft::{EntryTerm, LogPosition};
 
@@ -184,10 +185,10 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The longest value at a feature version.
-    pub(crate) fn value_bytes_max_at(self, features: u32) -> usize {
+    /// The longest value under `rules`.
+    pub(crate) fn value_bytes_max_at(self, rules: Rules) -> usize {
         match self.value_bytes_max as usize {
-            VALUE_BYTES_MAX => crate::features::value_bytes_max(features),
+            VALUE_BYTES_MAX => crate::features::value_bytes_max(rules.version()),
             set_by_cluster => set_by_cluster,
         }
     }

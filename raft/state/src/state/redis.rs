@@ -9,13 +9,13 @@ use bytes::Bytes;
 use kelp_redis::acl::Rights;
 use kelp_redis::rdb::{RdbPiece, RdbWriter};
 use kelp_redis::{
-    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
-    Span, Store,
+    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, Rules, ScanCache,
+    Settings, Span, Store,
 };
 use kelp_storage::{Cached, ConsecutiveKeys, ReadView, StorageError};
 
 use super::{StateError, StateView};
-use crate::features::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
+use crate::features::OWN_COMMANDS_FEATURES;
 use crate::model::{DecodeError, ReplicatedTime};
 use crate::shard::SlotGuard;
 
@@ -122,7 +122,7 @@ impl<'a> RedisView<'a> {
 
     /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
-        let features = features_of_reads(self.state.features()?);
+        let rules = rules_of_reads(self.state.rules()?);
         let slots = self.slot_guard.and_then(SlotGuard::begin);
         let mut outcome = run_or_roll_back(
             &self.store,
@@ -131,7 +131,7 @@ impl<'a> RedisView<'a> {
             database,
             |context| {
                 context
-                    .at_features(features)
+                    .with_rules(rules)
                     .with_slot_check(slots.as_ref())
                     .execute_as(request, self.rights)
             },
@@ -202,12 +202,13 @@ impl<'a> RedisView<'a> {
     }
 }
 
-/// The feature version at which requests run on a view of a state that has `features`.
-pub(super) fn features_of_reads(features: u32) -> u32 {
-    match features {
+/// The rules by which requests run on a view of a state that has `rules`.
+pub(super) fn rules_of_reads(rules: Rules) -> Rules {
+    if rules.has_redis() {
+        rules
+    } else {
         // A new cluster is about to be raised, and its writes wait for that.
-        ..REDIS_FEATURES => OWN_COMMANDS_FEATURES,
-        features => features,
+        Rules::at(OWN_COMMANDS_FEATURES)
     }
 }
 

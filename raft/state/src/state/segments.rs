@@ -13,7 +13,7 @@ impl StateView {
     pub(super) fn assemble(&self, key: &[u8], mut record: Record) -> Result<Record, StateError> {
         let segments = record.segments(key)?;
         let bytes = segments.length;
-        let bytes_max = self.limits()?.value_bytes_max_at(self.features()?);
+        let bytes_max = self.limits()?.value_bytes_max_at(self.rules()?);
         if bytes > bytes_max {
             return Err(StateError::TooLarge { bytes, bytes_max });
         }

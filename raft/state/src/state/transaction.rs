@@ -1,6 +1,7 @@
 //! Read-only transactions, which bypass the log.
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 
 use super::{Record, StateError, StateView};
 use crate::model::{
@@ -31,7 +32,7 @@ impl StateView {
                 break;
             }
         }
-        let mut answer = TransactionReply::new(holds, crate::SIZES_FEATURES);
+        let mut answer = TransactionReply::new(holds, Rules::NEWEST);
         for operation in transaction.operations(holds) {
             let OperationRef::Get { key } = operation else {
                 continue;

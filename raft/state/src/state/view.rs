@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 use kelp_seams::mutant;
 use kelp_storage::raft::LogPosition;
 use kelp_storage::{
@@ -22,7 +23,6 @@ use super::progress::NodeProgress;
 use super::record::{Form, Record};
 use super::scan::{Page, PageLimits, Scan, ScanRange};
 use crate::apply::last_revision;
-use crate::features;
 use crate::model::{
     ChainHash, Deadline, DecodeError, GroupId, LogIndex, MachineClock, NodeId, ReplicatedTime,
     Revision, StampMillis,
@@ -88,8 +88,8 @@ pub struct StateView {
     view: ReadView,
     /// The position and clock, read on first use.
     applied: OnceLock<Option<AppliedRecord>>,
-    /// The feature version, read on first use.
-    features: OnceLock<u32>,
+    /// The rules of the feature version, read on first use.
+    rules: OnceLock<Rules>,
     /// The record that the reads of a pipeline share, so that they take no lock for it.
     pub(super) shared_record: OnceLock<Box<kelp_redis::Row>>,
     /// The replicated time of the read request, if known.
@@ -107,7 +107,7 @@ impl StateView {
         Self {
             view,
             applied: OnceLock::new(),
-            features: OnceLock::new(),
+            rules: OnceLock::new(),
             shared_record: OnceLock::new(),
             asked_at: StampMillis::default(),
             may_be_overdue: OnceLock::new(),
@@ -362,8 +362,13 @@ impl StateView {
 
     /// The group's feature version.
     pub fn features(&self) -> Result<u32, StateError> {
+        self.rules().map(Rules::version)
+    }
+
+    /// The rules of the group's feature version.
+    pub(crate) fn rules(&self) -> Result<Rules, StateError> {
         let version = self.meta(MetaKey::FeatureVersion, |value| decode_features(value))?;
-        Ok(version.unwrap_or(features::FIRST))
+        Ok(version.map_or(Rules::FIRST, Rules::at))
     }
 
     /// The range that was hashed last; `None` before the first.
@@ -430,7 +435,7 @@ impl StateView {
     }
 
     /// The time and the feature version, if both are in memory and intact. Each is read once.
-    pub(super) fn cached_basis(&self) -> Option<(ReplicatedTime, u32)> {
+    pub(super) fn cached_basis(&self) -> Option<(ReplicatedTime, Rules)> {
         let cached = |key: MetaKey| match self.view.get_cached(&key.encode()) {
             Cached::Hit(value) => Some(value),
             Cached::NeedsDisk => None,
@@ -440,13 +445,13 @@ impl StateView {
             let applied = applied.transpose().ok()?;
             self.applied.get_or_init(|| applied);
         }
-        if self.features.get().is_none() {
+        if self.rules.get().is_none() {
             let version = cached(MetaKey::FeatureVersion)?.map(|value| decode_features(&value));
-            let version = version.transpose().ok()?.unwrap_or(features::FIRST);
-            self.features.get_or_init(|| version);
+            let rules = version.transpose().ok()?.map_or(Rules::FIRST, Rules::at);
+            self.rules.get_or_init(|| rules);
         }
         let time = self.applied.get()?.map(|record| record.time);
-        Some((time.unwrap_or_default(), *self.features.get()?))
+        Some((time.unwrap_or_default(), *self.rules.get()?))
     }
 
     #[inline]

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_redis::Request;
+use kelp_redis::{Request, Rules};
 use kelp_seams::SteppedExecutor;
 use kelp_storage::testing::{FaultFs, MemFs};
 use kelp_storage::{Database, DatabaseOptions, Keyspace};
 use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
-use crate::features::REDIS_FEATURES;
 use crate::model::Operation;
 use crate::testing::{SteppedDatabase, commands, entry, id, sub_batch};
 
@@ -45,7 +44,7 @@ pub fn redis(line: &str) -> Operation {
 /// Enables Redis requests and creates keys of all types, with at least `count` elements each.
 pub fn fixture(count: usize) -> Vec<Operation> {
     let mut operations = vec![Operation::RaiseFeatures {
-        version: REDIS_FEATURES,
+        version: super::first_with(Rules::has_redis),
     }];
     for line in include_str!("../../../redis/testdata/fixture.txt").lines() {
         let numbers = 0..if line.contains('#') { count } else { 1 };

@@ -1,6 +1,7 @@
 //! Rules about channels, databases, the commands that need no right, and those that Kelp lacks.
 
 use super::*;
+use crate::Rules;
 use crate::testing::transaction;
 
 fn check(rules: &str, database: u8, command: &str) -> bool {
@@ -151,13 +152,13 @@ fn a_forbidden_category_covers_what_it_covers_in_redis() {
 #[test]
 fn an_older_feature_version_ignores_what_only_a_later_one_enforces() {
     let own = rights("~* +@all -@fast");
-    let (older, command) = (own.at_features(22).unwrap(), split("move a 1"));
+    let (older, command) = (own.under(Rules::at(22)).unwrap(), split("move a 1"));
     let spec = table::resolve(&command).unwrap();
     assert!(older.check_command(spec, &command).is_ok());
-    assert!(own.check_command(spec, &command).is_err() && own.at_features(23).is_none());
+    assert!(own.check_command(spec, &command).is_err() && own.under(Rules::at(23)).is_none());
 
-    assert_eq!(rights("+@all -get").at_features(8), None);
-    let older = rights("~* +@all -select -@keyspace").at_features(8);
+    assert_eq!(rights("+@all -get").under(Rules::at(8)), None);
+    let older = rights("~* +@all -select -@keyspace").under(Rules::at(8));
     let older = older.unwrap();
     for (command, expected) in [("select 1", true), ("flushall", true), ("del a", false)] {
         let command = split(command);

@@ -149,6 +149,6 @@ fn only_rows_of_the_index_are_pruned_and_only_from_version_22() {
         r#"kelp.prune "\x0200000000\x00a" "\x05""#,
         "-ERR syntax error",
     );
-    server.features = EXACT_FEATURES - 1;
+    server.features = crate::EXACT_FEATURES - 1;
     server.check_start("kelp.prune a b", "-ERR unknown command");
 }

@@ -8,7 +8,7 @@ use crate::collection::Collection;
 use crate::layout::{element_prefix, join};
 use crate::rdb::dump::{self, BAD_FORMAT};
 use crate::types::hash;
-use crate::{Class, Context, Error, Kind, PARTS_FEATURES, Reply, Result, keys};
+use crate::{Class, Context, Error, Kind, Reply, Result, keys};
 
 pub(super) fn step(context: &mut Context<'_>, arguments: &[Bytes], state: &[u8]) -> Result<Reply> {
     let (key, payload, id) = (&arguments[1], &arguments[3], id_of(context, state)?);
@@ -38,7 +38,7 @@ pub(super) fn step(context: &mut Context<'_>, arguments: &[Bytes], state: &[u8])
         return marker.save(context, prefix, id);
     }
     let mut result = begun.ok_or(BAD_FORMAT)?;
-    let may_be_empty = result.kind == Kind::Stream && context.has_features(PARTS_FEATURES);
+    let may_be_empty = result.kind == Kind::Stream && context.rules.restores_groups_in_parts();
     if (result.count == 0 && !may_be_empty) || context.has_expired(deadline) {
         discard(context, prefix)?;
         if let Some(old) = &old {

@@ -1,9 +1,10 @@
 mod payloads;
 
 use super::*;
+use crate::Rules;
 use crate::collection::tree::PAGES;
 use crate::layout::encode_record;
-use crate::testing::{Random, Server, split};
+use crate::testing::{Random, Server, first_with, last_without, split};
 
 /// A list `a` that is copied in three steps.
 fn server_with_list() -> Server {
@@ -93,7 +94,7 @@ fn conflicting_write_drops_the_staged_rows() {
         (1, "set a x"),
     ] {
         let (mut server, mut state) = (server_with_list(), Bytes::new());
-        server.features = COSTS_FEATURES - 1;
+        server.features = last_without(Rules::restarts_staged_copies);
         assert_eq!(step(&mut server, &mut state, "move a 1"), None);
         server.database = database;
         server.run(line);
@@ -166,7 +167,7 @@ fn costs_are_bounded_for_any_size() {
     ];
     for (stored, count, costs) in [(100, 100, small), (STEP_ROWS_MAX + 100, 10_000_000, large)] {
         let mut server = Server::without_pages().fill("sadd a", "m#", stored);
-        server.features = PAGES_FEATURES;
+        server.features = first_with(Rules::has_pages);
         server.prepare(|context| {
             let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
             set.count = count;
@@ -266,7 +267,7 @@ fn staged_result_equals_the_direct_one() {
 }
 
 fn assert_staged_equals_direct(server: Server) {
-    let has_pages = server.features >= PAGES_FEATURES;
+    let has_pages = server.features >= first_with(Rules::has_pages);
     let (inputs, key) = server_with_inputs(server);
     let are_equal = |one: &mut Server, other: &mut Server| stored(one, &key) == stored(other, &key);
     for template in [
@@ -307,7 +308,7 @@ fn change_of_any_input_drops_the_staged_result() {
         "flushdb",
     ] {
         let ((mut server, key), mut state) = (server_with_inputs(Server::new()), Bytes::new());
-        server.features = COSTS_FEATURES - 1;
+        server.features = last_without(Rules::restarts_staged_copies);
         let line = format!("sunionstore {key} a b absent");
         assert_eq!(step(&mut server, &mut state, &line), None);
         server.run(conflict);
@@ -343,9 +344,9 @@ fn a_consumer_with_many_pending_entries_is_removed_in_steps() {
         ));
     }
     let (line, mut state) = ("xgroup delconsumer s g a", Bytes::new());
-    server.features = SIZES_FEATURES - 1;
+    server.features = last_without(Rules::removes_in_steps);
     assert_eq!(step(&mut server, &mut state, line), Some(Reply::Null));
-    server.features = SIZES_FEATURES;
+    server.features = first_with(Rules::removes_in_steps);
     for left in [15_000, 5_000] {
         assert_eq!(step(&mut server, &mut state, line), None);
         server.check_start("xpending s g", &format!("*4 :{left} $6 9001-0"));

@@ -8,7 +8,7 @@ use super::{POINT_WORK, grid};
 use crate::arguments::{float, integer, is, keyword, shown};
 use crate::number::{parse_float, parse_integer};
 use crate::types::sorted_set::SortedSet;
-use crate::{Context, Direction, Error, MIGRATION_FEATURES, Result};
+use crate::{Context, Direction, Error, Result};
 
 /// The syntax of a search.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl Parser {
             }
             _ if !is_search => return Err(Error::syntax()),
             b"storedist" if self.may_store => options.stores_distance = true,
-            b"bypolygon" if context.has_features(MIGRATION_FEATURES) => {
+            b"bypolygon" if context.rules.has_polygon_search() => {
                 let has_center = self.point.or(self.member).is_some();
                 if has_center || self.circle.or(self.rectangle).is_some() || rest.len() < 2 {
                     return Err(Error::syntax());

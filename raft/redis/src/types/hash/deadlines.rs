@@ -13,10 +13,7 @@ use crate::collection::Collection;
 use crate::collection::members::{HASH_BYTES, hash_bytes, hash_of, short_name};
 use crate::context::WRITE_WORK;
 use crate::layout::{prefix_span, put_varint, take_count, take_varint};
-use crate::{
-    Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Result,
-    Settings, Span, Value,
-};
+use crate::{Context, Deadline, Direction, Error, Kind, Result, Settings, Span, Value};
 
 /// The table that orders fields by deadline. The rest of a member's key follows the deadline.
 const INDEX: u8 = 2;
@@ -49,7 +46,7 @@ pub(crate) fn purge(
     let summary = Summary::decode(Collection::header_of(&value)?)?;
     if !has_passed(context, summary.earliest()) {
         if extent == Purge::Sweep
-            && context.has_features(PAGES_FEATURES)
+            && context.rules.shares_expiry_rows()
             && let Some(date) = summary.earliest()
         {
             context.file_deadline(key, Kind::Hash, Deadline::Date(date))?;
@@ -62,8 +59,7 @@ pub(crate) fn purge(
     let mut has_live_field =
         summary.count != hash.collection.count || !has_passed(context, Some(summary.latest));
     let mut count_max = (extent == Purge::Sweep).then_some(SWEEP_FIELDS_MAX);
-    if has_live_field && context.has_features(RELEASE_0_3_FEATURES) && !hash.collection.is_inline()
-    {
+    if has_live_field && context.rules.purges_fields_in_steps() && !hash.collection.is_inline() {
         has_live_field = has_future_deadline(context, &hash.collection)?
             || summary.count != hash.collection.count;
         let may_remove = environment.is_replicated

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::Deadline;
 use crate::layout::expiry_key;
-use crate::testing::{Random, Server, assert_as_recorded, sort_items};
+use crate::testing::{Random, Server, assert_as_recorded, first_with, last_without, sort_items};
+use crate::{Deadline, Rules};
 
 fn compare(name: &str, templates: &[&str]) {
     let long = "n".repeat(5_000);
@@ -236,7 +236,7 @@ fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
 #[test]
 fn below_version_9_a_lookup_removes_all_expired_fields() {
     let mut server = with_backlog(Server::without_pages());
-    server.features = crate::RELEASE_0_3_FEATURES - 1;
+    server.features = last_without(Rules::purges_fields_in_steps);
     assert!(server.outcome("hget h kept").is_over_budget);
     server.environment.work_max = crate::WORK_MAX;
     server.run("hget h kept");
@@ -250,7 +250,7 @@ fn point_commands_of_hashes_and_sets_have_constant_costs() {
         let mut server = Server::without_pages();
         server.run_each("hset h # 1", 0..rows);
         server.run_each("sadd s #", 0..rows);
-        server.features = crate::PAGES_FEATURES;
+        server.features = first_with(Rules::has_pages);
         server.prepare(|context| {
             for (key, kind) in [("h", Kind::Hash), ("s", Kind::Set)] {
                 let mut collection = Collection::open_or_new(context, &key.into(), kind)?;

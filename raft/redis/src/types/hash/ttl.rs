@@ -6,7 +6,7 @@ use super::fields::{Field, Hash, has_passed};
 use crate::arguments::{at_least, integer, is, keyword, next, next_many, shown};
 use crate::keys::expiry::TimeForm;
 use crate::number::parse_integer;
-use crate::{Class, Context, EXACT_FEATURES, Error, MIGRATION_FEATURES, Reply, Result};
+use crate::{Class, Context, Error, Reply, Result};
 
 /// The latest deadline that Redis accepts for a field, in Unix milliseconds.
 const DATE_MAX: u64 = (1 << 46) - 1;
@@ -28,7 +28,7 @@ pub(super) fn hexpire(
     let (condition, clause) = match &arguments[3..] {
         [first, clause @ ..] if is_condition(first) => (keyword(first), clause),
         [clause @ .., last]
-            if ends_with_condition(arguments) && context.has_features(MIGRATION_FEATURES) =>
+            if ends_with_condition(arguments) && context.rules.has_trailing_ttl_condition() =>
         {
             (keyword(last), clause)
         }
@@ -155,7 +155,7 @@ pub(super) fn hsetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     }
     match options.date {
         None => hash.save(context, &["hset"])?,
-        Some(_) if !hash.is_changed && context.has_features(EXACT_FEATURES) => {
+        Some(_) if !hash.is_changed && context.rules.notifies_past_deadlines() => {
             notify_passing_fields(context, &arguments[1], hash.collection.count == 0);
         }
         date => hash.save(context, &["hset", event_of(context, date)])?,
@@ -292,7 +292,7 @@ impl<'a> Options<'a> {
                 if options.must_exist.replace(is(word, "fxx")).is_some() {
                     return Err(only_one("FXX or FNX"));
                 }
-            } else if is_set && is_key_condition(word) && context.has_features(MIGRATION_FEATURES) {
+            } else if is_set && is_key_condition(word) && context.rules.has_hsetex_key_condition() {
                 let wanted = is(word, "xx");
                 if options.key_must_exist.replace(wanted) == Some(!wanted) {
                     return Err(Error::syntax());

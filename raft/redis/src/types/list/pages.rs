@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::sequence::{End, List};
 use crate::collection::tree::Tree;
 use crate::sink::Sink;
-use crate::{COSTS_FEATURES, Context, Direction, Result, WORK_MAX};
+use crate::{Context, Direction, Result, WORK_MAX};
 
 /// As for the names of members. The offsets within a page have 16 bits.
 const ELEMENT_BYTES_MAX: u64 = 4 << 10;
@@ -36,7 +36,7 @@ impl List {
             || self.collection.is_inline()
             || self.is_paged()
             || !self.fits_pages(context, self.count() / 8)
-            || !context.has_features(COSTS_FEATURES)
+            || !context.rules.has_list_pages()
             || context.work() > WORK_MAX / BUDGET_DIVISOR
         {
             return Ok(());

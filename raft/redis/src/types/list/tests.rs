@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::sequence::FIRST_POSITION;
 use super::*;
-use crate::testing::{Random, Server, assert_as_recorded, split};
-use crate::{COSTS_FEATURES, Deadline, Event, Kind};
+use crate::testing::{Random, Server, assert_as_recorded, last_without, split};
+use crate::{Deadline, Event, Kind, Rules};
 
 static KEY: Bytes = Bytes::from_static(b"k");
 
@@ -84,7 +84,7 @@ fn replies_equal_those_of_redis() {
 fn long_list_with_holes_agrees_with_a_vector() {
     agrees_with_a_vector(
         Server {
-            features: COSTS_FEATURES - 1,
+            features: last_without(Rules::has_list_pages),
             ..Server::new()
         },
         300,

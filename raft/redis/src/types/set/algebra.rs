@@ -12,7 +12,7 @@ use crate::collection::Collection;
 use crate::collection::members::key_of;
 use crate::collection::tree::Finger;
 use crate::context::ROW_WORK;
-use crate::{COSTS_FEATURES, Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result};
 
 /// A difference probes a set in pages unless that takes more probes than this for each of its members.
 const PROBES_PER_MEMBER_MAX: u64 = 4;
@@ -87,7 +87,7 @@ fn open_all(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<Collection>
 /// All large sets have the same order, so the members of one are found leaf by leaf in another.
 fn finger<'a>(context: &Context<'_>, set: &'a Collection) -> Option<Finger<'a>> {
     set.whole_tree()
-        .filter(|_| context.has_features(COSTS_FEATURES))
+        .filter(|_| context.rules.combines_sets_by_leaves())
         .map(Finger::new)
 }
 

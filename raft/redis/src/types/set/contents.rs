@@ -8,7 +8,7 @@ use crate::collection::{Collection, sample};
 use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::layout::{put_varint, take_varint};
 use crate::number::parse_integer;
-use crate::{COSTS_FEATURES, Context, PAGES_FEATURES, Result};
+use crate::{Context, Result};
 
 /// The values of a set's flags. They only grow.
 pub(super) const INTSET: u8 = 0;
@@ -58,7 +58,7 @@ pub(super) fn fill_distinct(
 ) -> Result<()> {
     let count = names.len() as u64;
     let is_paged = count > LISTPACK_COUNT_MAX && count <= context.paged_count_max_of(set.kind);
-    if !is_paged || !context.has_features(COSTS_FEATURES) {
+    if !is_paged || !context.rules.combines_sets_by_leaves() {
         return names
             .iter()
             .try_for_each(|name| add_absent(context, set, name));
@@ -164,7 +164,7 @@ pub(super) fn save_after_removal(
     if removed == 0 {
         return Ok(());
     }
-    if context.has_features(PAGES_FEATURES) {
+    if context.rules.has_pages() {
         set.header.set(&[]);
     } else if !set.is_inline() && set.count > 0 {
         if !set.header.is_empty() {

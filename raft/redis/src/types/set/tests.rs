@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::COSTS_FEATURES;
-use crate::testing::{Random, Server, assert_as_recorded, sort_items};
+use crate::Rules;
+use crate::testing::{Random, Server, assert_as_recorded, first_with, last_without, sort_items};
 
 fn numbers(count: u16) -> Server {
     Server::filled("sadd s", "#", count.into())
@@ -95,7 +95,7 @@ fn members_that_share_windows_are_uniform_and_take_half_the_reads() {
         // The 99.99th percentile, as above.
         let chi_square = hits.iter().map(|hits| (hits - 30).pow(2)).sum::<i32>() / 30;
         assert!(chi_square < 847, "{line}: {chi_square}");
-        server.features = COSTS_FEATURES - 1;
+        server.features = last_without(Rules::shares_sample_windows);
         let single_reads = (0..50).map(|_| (server.run(line), server.cost.0).1);
         assert!(
             2 * reads / 1_050 < single_reads.sum::<usize>() / 50,
@@ -135,7 +135,11 @@ fn a_set_above_the_limit_of_hashes_draws_from_pages_within_the_work_of_rows() {
         }) == Reply::Integer(1)
     };
     // A hash has pages up to 512 fields here, and a set up to 8,192 members.
-    let [mut rows, mut pages] = [COSTS_FEATURES - 1, COSTS_FEATURES].map(|features| {
+    let [mut rows, mut pages] = [
+        last_without(Rules::has_large_set_trees),
+        first_with(Rules::has_large_set_trees),
+    ]
+    .map(|features| {
         Server {
             features,
             ..Server::with_inline_count_max(1)
@@ -150,7 +154,7 @@ fn a_set_above_the_limit_of_hashes_draws_from_pages_within_the_work_of_rows() {
         assert_eq!(old.reply, new.reply);
         assert!(new.work <= old.work, "{command}: {} {}", new.work, old.work);
     }
-    rows.features = COSTS_FEATURES;
+    rows.features = first_with(Rules::has_large_set_trees);
     let mut popped: BTreeSet<_> = (0..70)
         .flat_map(|_| numbers_in(&mut rows, "spop s"))
         .collect();
@@ -207,7 +211,7 @@ fn large_sets_are_combined_page_by_page_with_the_same_results() {
         .fill("sadd u", "#1", 200);
     new.run(&format!("sadd t {long}"));
     let mut old = Server {
-        features: COSTS_FEATURES - 1,
+        features: last_without(Rules::combines_sets_by_leaves),
         ..new.clone()
     };
     for line in [

@@ -9,7 +9,7 @@ use crate::arguments::{index_range, integer};
 use crate::collection::members::{NAME_BYTES_MAX, short_name};
 use crate::layout::join;
 use crate::number::parse_float_lenient;
-use crate::{Context, Direction, EXACT_FEATURES, Error, Result, Span};
+use crate::{Context, Direction, Error, Result, Span};
 
 /// What the bounds of a range are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl NameBound {
             Self::Before(name) => (name, &[]),
             Self::After(name) => (name, &[0]),
         };
-        if name.len() <= NAME_BYTES_MAX || !context.has_features(EXACT_FEATURES) {
+        if name.len() <= NAME_BYTES_MAX || !context.rules.compares_long_bounds() {
             return locate_name(context, set, &join(&[&short_name(name), end]));
         }
         let first = locate_name(context, set, &after(&name[..NAME_BYTES_MAX]))?;

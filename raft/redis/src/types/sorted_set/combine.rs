@@ -15,9 +15,7 @@ use crate::context::ROW_WORK;
 use crate::name_map::{NameMap, NameSet};
 use crate::number::{parse_float, parse_integer};
 use crate::types::set::Operation;
-use crate::{
-    Context, Direction, EXACT_FEATURES, Error, Kind, MIGRATION_FEATURES, Reply, Result, Row, Rows,
-};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Row, Rows};
 
 /// Also a lookup in an absent key takes time.
 const LOOKUP_WORK: u64 = 8;
@@ -186,7 +184,7 @@ impl Query {
             Operation::Union => true,
             Operation::Intersection => false,
             Operation::Difference => {
-                input.count() <= self.inputs[0].0.count() && context.has_features(EXACT_FEATURES)
+                input.count() <= self.inputs[0].0.count() && context.rules.scans_small_subtrahends()
             }
         }
     }
@@ -222,7 +220,7 @@ impl Query {
                         b"sum" => Aggregate::Sum,
                         b"min" => Aggregate::Min,
                         b"max" => Aggregate::Max,
-                        b"count" if context.has_features(MIGRATION_FEATURES) => Aggregate::Count,
+                        b"count" if context.rules.has_aggregate_count() => Aggregate::Count,
                         _ => return Err(Error::syntax()),
                     };
                 }

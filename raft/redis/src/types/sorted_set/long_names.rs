@@ -14,7 +14,7 @@ use super::{Item, SortedSet};
 use crate::collection::Collection;
 use crate::collection::members::NAME_BYTES_MAX;
 use crate::layout::join;
-use crate::{Context, Direction, EXACT_FEATURES, Error, MIGRATION_FEATURES, Result};
+use crate::{Context, Direction, Error, Result};
 
 /// Above each hash that ends a position.
 const ABOVE_HASHES: [u8; 33] = [0xFF; 33];
@@ -83,7 +83,7 @@ impl Ties {
         name: &Bytes,
         score: f64,
     ) -> Result<Option<usize>> {
-        if name.len() <= NAME_BYTES_MAX || !context.has_features(MIGRATION_FEATURES) {
+        if name.len() <= NAME_BYTES_MAX || !context.rules.orders_long_name_ties() {
             return Ok(None);
         }
         let start = position::of(&name[..NAME_BYTES_MAX], score);
@@ -102,7 +102,7 @@ impl Ties {
 /// Fails if the members below `rank` end within a tie, which a removal by positions would cut wrongly.
 pub(super) fn refuse_cut(context: &Context<'_>, set: &SortedSet, rank: u64) -> Result<()> {
     const START_BYTES: usize = SCORE_BYTES + NAME_BYTES_MAX;
-    if rank == 0 || !context.has_features(MIGRATION_FEATURES) {
+    if rank == 0 || !context.rules.orders_long_name_ties() {
         return Ok(());
     }
     let (low, high) = (
@@ -125,7 +125,7 @@ pub(super) fn refuse_ties<'a>(
     written: impl Iterator<Item = (&'a Bytes, f64)>,
 ) -> Result<()> {
     for (name, score) in written.filter(|(name, _)| name.len() > NAME_BYTES_MAX) {
-        if !context.has_features(EXACT_FEATURES) || context.effects.is_put_back {
+        if !context.rules.refuses_long_name_ties() || context.effects.is_put_back {
             break;
         }
         let (order, start) = (Order::decode(set)?, &name[..NAME_BYTES_MAX]);

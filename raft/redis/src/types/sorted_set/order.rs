@@ -17,7 +17,7 @@ use crate::collection::paging::{STEP_BYTES_MAX, entries_of, order_value};
 use crate::collection::tree::{Cursor, Passed, Tree};
 use crate::context::WRITE_WORK;
 use crate::layout::{StackKey, copied};
-use crate::{Context, Direction, Error, PAGES_FEATURES, Result, Row, Span};
+use crate::{Context, Direction, Error, Result, Row, Span};
 
 const BAD_ORDER: Error = Error::Corrupt("order of a sorted set");
 
@@ -56,7 +56,7 @@ impl Order {
         set: &mut Collection,
         elements: &[Element<'_>],
     ) -> Result<()> {
-        let is_paged = context.has_features(PAGES_FEATURES);
+        let is_paged = context.rules.has_pages();
         context.require(
             elements.len() as u64,
             if is_paged { 1 } else { 2 } * WRITE_WORK,

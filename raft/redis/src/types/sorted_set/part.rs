@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::Item;
 use crate::collection::members::{HASH_END, hash_of};
 use crate::context::SEEK_WORK;
-use crate::{Context, EXACT_FEATURES, Kind};
+use crate::{Context, Kind};
 
 /// The cost of a part: 4,096 small members or 4 MiB, so that other writes wait only for milliseconds.
 pub(super) const PART_COST_MAX: u64 = 4 << 20;
@@ -55,7 +55,7 @@ impl MemberCosts {
             read_count: 1,
             probe_work: 0,
         };
-        let (is_scaled, mut opening_work) = (context.has_features(EXACT_FEATURES), context.work());
+        let (is_scaled, mut opening_work) = (context.rules.scales_staged_steps(), context.work());
         for input in inputs {
             match input {
                 InputUse::Scanned { is_inline: true } => {}

@@ -7,13 +7,11 @@ use super::record::Stream;
 use super::trim::Trim;
 use super::unsigned;
 use crate::arguments::is;
-use crate::{
-    Class, Context, Error, MIGRATION_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
-};
+use crate::{Class, Context, Error, RELEASE_0_3_FEATURES, Reply, Result, Rules, StreamId};
 
 pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let key = &arguments[1];
-    let (options, rest) = Options::parse(arguments, context.features)?;
+    let (options, rest) = Options::parse(arguments, context.rules)?;
     let (new_id, fields) = match rest {
         [id, fields @ ..] => (NewId::parse(id)?, fields),
         none => (NewId::Automatic, none),
@@ -57,14 +55,13 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 
 /// Whether an XADD or XTRIM has the option KEEPREF, DELREF or ACKED.
 pub(super) fn names_policy(arguments: &[Bytes]) -> bool {
-    Options::parse(arguments, RELEASE_0_3_FEATURES)
+    Options::parse(arguments, Rules::at(RELEASE_0_3_FEATURES))
         .is_ok_and(|(options, _)| options.trim.policy.is_some())
 }
 
 /// Whether an XADD has the option IDMP or IDMPAUTO.
 pub(super) fn is_idempotent(arguments: &[Bytes]) -> bool {
-    Options::parse(arguments, MIGRATION_FEATURES)
-        .is_ok_and(|(options, _)| options.idempotence.is_some())
+    Options::parse(arguments, Rules::NEWEST).is_ok_and(|(options, _)| options.idempotence.is_some())
 }
 
 /// The options of XADD.
@@ -77,19 +74,19 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Reads those that feature version `features` has, and returns the arguments after them.
-    fn parse(arguments: &'a [Bytes], features: u32) -> Result<(Self, &'a [Bytes])> {
+    /// Reads those that `rules` allow, and returns the arguments after them.
+    fn parse(arguments: &'a [Bytes], rules: Rules) -> Result<(Self, &'a [Bytes])> {
         let (mut options, mut rest) = (Self::default(), &arguments[2..]);
         loop {
             rest = options
                 .trim
-                .take_options(rest, features >= RELEASE_0_3_FEATURES)?;
+                .take_options(rest, rules.has_reference_policies())?;
             let (producer, id, tail) = match rest {
                 [word, tail @ ..] if is(word, "nomkstream") => {
                     (options.needs_stream, rest) = (true, tail);
                     continue;
                 }
-                _ if features < MIGRATION_FEATURES => return Ok((options, rest)),
+                _ if !rules.has_stream_producers() => return Ok((options, rest)),
                 [word, producer, tail @ ..] if is(word, "idmpauto") => (producer, None, tail),
                 [word, producer, id, tail @ ..] if is(word, "idmp") => (producer, Some(id), tail),
                 _ => return Ok((options, rest)),

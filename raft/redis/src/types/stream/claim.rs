@@ -8,10 +8,7 @@ use super::record::{Stream, entry_reply};
 use crate::arguments::{keyword, next};
 use crate::layout::join;
 use crate::number::parse_integer;
-use crate::{
-    ClaimWait, Context, EPOCH_FEATURES, Error, MIGRATION_FEATURES, RELEASE_0_3_FEATURES, Reply,
-    Result, StreamId,
-};
+use crate::{ClaimWait, Context, Error, Reply, Result, StreamId};
 
 /// The default and the largest COUNT of XAUTOCLAIM, as in Redis.
 const DEFAULT_COUNT: u64 = 100;
@@ -38,12 +35,12 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             b"force" => is_forced = true,
             b"justid" => claim.is_id_only = true,
             // Kelp's own, for imports: no command of Redis makes the id of a deleted entry pending.
-            b"deleted" if context.has_features(EPOCH_FEATURES) => {
+            b"deleted" if context.rules.claims_deleted_entries() => {
                 (claims_deleted, claim.is_id_only) = (true, true);
             }
             // So are these two. They restore what XNACK has done, and when a consumer has read.
-            b"released" if context.has_features(MIGRATION_FEATURES) => releases = true,
-            b"consumertimes" if context.has_features(MIGRATION_FEATURES) => {
+            b"released" if context.rules.restores_released_entries() => releases = true,
+            b"consumertimes" if context.rules.restores_released_entries() => {
                 let mut time = || number(value()?, "CONSUMERTIMES option");
                 consumer_times = Some((time()?.max(0).unsigned_abs(), time()?.try_into().ok()));
             }
@@ -222,7 +219,7 @@ impl<'a> Claim<'a> {
         let mut counted = old
             .map_or(1, |old| old.count)
             .saturating_add((!self.is_id_only).into());
-        if context.has_features(RELEASE_0_3_FEATURES) {
+        if context.rules.limits_delivery_count() {
             counted = counted.min(DELIVERY_COUNT_MAX);
         }
         let new = Delivery {

@@ -12,7 +12,7 @@ use super::record::Stream;
 use crate::collection::tree::Tree;
 use crate::context::ROW_WORK;
 use crate::layout::StackKey;
-use crate::{ClaimWait, Context, Direction, EXACT_FEATURES, Result, StreamId};
+use crate::{ClaimWait, Context, Direction, Result, StreamId};
 
 /// Passing so many deleted entries costs less than the log entry that removes their keys.
 const DELETED_COUNT_MAX: u64 = 16;
@@ -69,7 +69,7 @@ impl IdleIndex {
     pub(super) fn remove(&mut self, context: &mut Context<'_>, old: &Delivery) -> Result<()> {
         let key = Self::key_of(old);
         let key = key.as_flattened();
-        if context.has_features(EXACT_FEATURES) && self.0.get(context, key)?.is_none() {
+        if context.rules.prunes_idle_index() && self.0.get(context, key)?.is_none() {
             return Ok(());
         }
         self.0.remove(context, key).map(drop)
@@ -110,7 +110,7 @@ impl IdleIndex {
             rank += 1;
         }
         drop(cursor);
-        if rank - found.len() as u64 > DELETED_COUNT_MAX && context.has_features(EXACT_FEATURES) {
+        if rank - found.len() as u64 > DELETED_COUNT_MAX && context.rules.prunes_idle_index() {
             // A staged copy of the stream must notice the new pages.
             context.effects.has_changed_data = true;
             wait.has_updated_index = true;

@@ -8,7 +8,7 @@ use super::id::ALL;
 use super::idempotence::Producers;
 use super::record::Stream;
 use crate::arguments::{integer, is};
-use crate::{Context, Direction, Error, MIGRATION_FEATURES, Reply, Result};
+use crate::{Context, Direction, Error, Reply, Result};
 
 /// The length of each list of FULL without COUNT, as in Redis.
 const DEFAULT_COUNT: usize = 10;
@@ -34,7 +34,7 @@ pub(super) fn stream(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         ("entries-added", Reply::count(stream.entries_added)),
         ("recorded-first-entry-id", stream.entries.first.reply()),
     ];
-    if context.has_features(MIGRATION_FEATURES) {
+    if context.rules.has_stream_producers() {
         fields.extend(Producers::open(context, &stream)?.describe(context)?);
     }
     if let Some(count) = full_count {

@@ -16,10 +16,7 @@ use crate::arguments::{integer, is, keyword};
 use crate::command::Command;
 use crate::context::WRITE_WORK;
 use crate::number::parse_integer;
-use crate::{
-    Blocked, COSTS_FEATURES, ClaimWait, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES,
-    Reply, Result, StreamId,
-};
+use crate::{Blocked, ClaimWait, Context, Direction, Error, Kind, Reply, Result, StreamId};
 
 /// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
 const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
@@ -188,7 +185,7 @@ impl<'a> Read<'a> {
                 (b"count", [count, tail @ ..]) => {
                     (read.count, rest) = (count_or_all(integer(count)?), tail);
                 }
-                (b"claim", [millis, tail @ ..]) if context.has_features(COSTS_FEATURES) => {
+                (b"claim", [millis, tail @ ..]) if context.rules.claims_idle_entries() => {
                     if !needs_group {
                         return misplaced("CLAIM");
                     }
@@ -232,7 +229,7 @@ impl<'a> Read<'a> {
                     *id = stream.map_or(StreamId::MIN, |stream| stream.last_id).text();
                     continue;
                 }
-                b"+" if context.has_features(RELEASE_0_3_FEATURES) => {
+                b"+" if context.rules.reads_last_entry() => {
                     let last_id = stream.as_ref().map(|stream| stream.last_id);
                     *id = last_id.unwrap_or(StreamId::MIN).text();
                     if let Some(stream) = stream.filter(|stream| stream.entries.count > 0) {
@@ -265,7 +262,7 @@ impl<'a> Read<'a> {
                 Group::with_stream(context, key, group_name, " in XREADGROUP with GROUP option")?;
             let after = match &id[..] {
                 b"$" => return Err(LAST_ID_IN_GROUP),
-                b"+" if context.has_features(RELEASE_0_3_FEATURES) => {
+                b"+" if context.rules.reads_last_entry() => {
                     return Err(LAST_ENTRY_IN_GROUP);
                 }
                 b">" => StreamId::MAX,

@@ -314,9 +314,9 @@ fn xclaim_takes_the_ids_of_deleted_entries_from_feature_version_17() {
     server.run_each("xadd s # f v", 1..=2);
     server.check_lines("xgroup create s g 0 => +OK\nxdel s 1 => :1");
     let claim = "xclaim s g c 0 1 2 3 force deleted";
-    server.features = crate::EPOCH_FEATURES - 1;
+    server.features = 16;
     server.check(claim, "-ERR Unrecognized XCLAIM option 'deleted'");
-    server.features = crate::EPOCH_FEATURES;
+    server.features = 17;
     server.check("xclaim s g c 0 1 force justid", "*0");
     server.check(claim, "*2 $3 1-0 $3 2-0");
     server.check("xack s g 1 2 3", ":2");

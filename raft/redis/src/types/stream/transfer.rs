@@ -10,8 +10,7 @@ use super::idempotence::Producers;
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::{
-    ConsumerImage, Context, Direction, Error, GroupImage, MIGRATION_FEATURES, PARTS_FEATURES,
-    PendingImage, Result, StreamImage,
+    ConsumerImage, Context, Direction, Error, GroupImage, PendingImage, Result, StreamImage,
 };
 
 /// Rolls back what was written before the fault was found.
@@ -33,7 +32,7 @@ pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result
         max_deleted_id: stream.max_deleted_id,
         entries_added: stream.entries_added,
         groups: groups.collect::<Result<_>>()?,
-        idempotence: if context.has_features(MIGRATION_FEATURES) {
+        idempotence: if context.rules.has_stream_producers() {
             Producers::open(context, &stream)?.read_all(context)?
         } else {
             None
@@ -64,7 +63,7 @@ pub(crate) fn fill(
     stream.last_id = image.last_id;
     stream.max_deleted_id = image.max_deleted_id;
     stream.entries_added = image.entries_added;
-    let may_repeat = !is_first && context.has_features(PARTS_FEATURES);
+    let may_repeat = !is_first && context.rules.restores_groups_in_parts();
     for group in image.groups {
         fill_group(context, &mut stream, group, may_repeat)?;
     }
@@ -145,7 +144,7 @@ fn fill_group(
         None => return Err(INVALID),
     };
     (group.last_id, group.entries_read) = (image.last_id, image.entries_read);
-    let keeps_released = context.has_features(MIGRATION_FEATURES);
+    let keeps_released = context.rules.restores_released_entries();
     for image in image.consumers {
         if !(keeps_released && ConsumerImage::stands_for_none(&image.name, image.seen_at)) {
             if !group.add_consumer(context, &image.name)? && !may_repeat {

@@ -9,7 +9,7 @@ use super::record::{CHUNK_ENTRIES, Stream};
 use super::references::{Policy, References};
 use super::unsigned;
 use crate::arguments::is;
-use crate::{Context, Direction, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
+use crate::{Context, Direction, Error, Reply, Result, StreamId};
 
 /// The most entries that approximate trimming removes without LIMIT, as in Redis.
 const DEFAULT_LIMIT: u64 = 100 * CHUNK_ENTRIES;
@@ -231,7 +231,7 @@ fn remove_oldest(
 
 pub(super) fn xtrim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut trim = Trim::default();
-    let knows_policies = context.has_features(RELEASE_0_3_FEATURES);
+    let knows_policies = context.rules.has_reference_policies();
     let rest = trim.take_options(&arguments[2..], knows_policies)?;
     if !rest.is_empty() {
         return Err(Error::syntax());

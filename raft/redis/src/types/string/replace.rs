@@ -11,13 +11,11 @@ use crate::opcode::{KeyWrite, Ttl};
 use crate::own::parse_revision;
 use crate::segments::Text;
 use crate::stored::Stored;
-use crate::{
-    Class, Context, Deadline, EXACT_FEATURES, Error, Kind, OWN_COMMANDS_FEATURES, Reply, Result,
-};
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::of_set(slices(&arguments[3..]))?;
-    if options.compares_revision() && !context.has_features(OWN_COMMANDS_FEATURES) {
+    if options.compares_revision() && !context.rules.has_revision_commands() {
         return Err(Error::syntax());
     }
     options.store(context, arguments, &arguments[2])
@@ -148,7 +146,7 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         [_, key, word, operand] => (key, word, operand),
         _ => return Err(Error::arity("delex")),
     };
-    if delex_compares_revision(arguments) && context.has_features(OWN_COMMANDS_FEATURES) {
+    if delex_compares_revision(arguments) && context.rules.has_revision_commands() {
         return delete_at_revision(context, key, parse_revision(operand)?);
     }
     let Some(value) = context.lookup_stored(key)? else {
@@ -291,7 +289,7 @@ impl<'a> Options<'a> {
         let holds = self.condition.map_or(Ok(true), |(condition, operand)| {
             condition.holds(context, key, old.as_ref(), operand)
         })?;
-        let is_past = context.has_expired(deadline) && context.has_features(EXACT_FEATURES);
+        let is_past = context.has_expired(deadline) && context.rules.notifies_past_deadlines();
         // As in Redis 8, SET then only deletes, and MSETEX writes a key that expires.
         if holds && is_past && !is(&arguments[0], "msetex") {
             context.check_string_length(text.len() as u64)?;

@@ -9,7 +9,6 @@ use crate::access::{
     AUDIT_RECORDS_MAX, AccessChange, AccessCommand, AccessTable, AuditCounts, AuditKind,
     AuditRecord, Credential, FLAG_CREDENTIAL, User,
 };
-use crate::features::{ACCESS_FEATURES, OPERATION_FEATURES};
 use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus, Revision};
 use crate::shard::{SharedTable, Target, moved};
 use crate::state::StateError;
@@ -58,7 +57,7 @@ impl Execution<'_> {
         &mut self,
         command: &CommandRef<'c>,
     ) -> Result<CommandRef<'c>, ReplyStatus> {
-        if command.head.flags & FLAG_CREDENTIAL != 0 && self.features < ACCESS_FEATURES {
+        if command.head.flags & FLAG_CREDENTIAL != 0 && !self.rules.has_access() {
             return Err(ReplyStatus::UnknownFlags);
         }
         let (credential, command) = Credential::detach(command).ok_or(ReplyStatus::Malformed)?;
@@ -79,8 +78,7 @@ impl Execution<'_> {
     pub(super) fn change_access(&mut self, node: NodeId, body: &[u8]) -> CommandReply {
         // An older binary cannot decode what a later feature version adds.
         let command = AccessCommand::decode(body).ok();
-        let Some(command) = command.filter(|own| own.change.needed_features() <= self.features)
-        else {
+        let Some(command) = command.filter(|own| own.change.is_known(self.rules)) else {
             return CommandReply::of(ReplyStatus::Malformed);
         };
         if !command.change.is_audit_only()
@@ -98,7 +96,7 @@ impl Execution<'_> {
         {
             return CommandReply::of(ReplyStatus::ConditionFalse);
         }
-        if table.check(&command.change, now, self.features).is_err() {
+        if table.check(&command.change, now, self.rules).is_err() {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
         let kind = match command.change {
@@ -110,7 +108,7 @@ impl Execution<'_> {
             self.access.caller = None;
             self.note_shared_change(SharedTable::Access);
             let table = Arc::make_mut(&mut self.access.table);
-            for (key, value) in table.change(command.change, now, self.features) {
+            for (key, value) in table.change(command.change, now, self.rules) {
                 match value {
                     Some(value) => self.batch.put(key, value),
                     None => self.batch.delete(key),
@@ -134,7 +132,7 @@ impl Execution<'_> {
         let position = self.access.audit.add(kind);
         // Other writes may come between the record of a flush and the flush; see `note_flush`.
         let has_revision = kind == AuditKind::Deletion && !record.is_flush();
-        let stored = if has_revision && self.features >= OPERATION_FEATURES {
+        let stored = if has_revision && self.rules.audits_revisions() {
             record.encode_after(self.revision_before())
         } else {
             record.encode()
@@ -148,7 +146,7 @@ impl Execution<'_> {
     /// Gives the revision before the current command, a FLUSHALL or FLUSHDB that came through
     /// `node`, to the oldest record that still waits for one.
     pub(super) fn note_flush(&mut self, node: NodeId) -> Result<(), StateError> {
-        if self.features < OPERATION_FEATURES {
+        if !self.rules.audits_revisions() {
             return Ok(());
         }
         let (kind, now) = (AuditKind::Deletion, self.now().unix_millis());

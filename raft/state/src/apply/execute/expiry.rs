@@ -18,7 +18,6 @@ use kelp_seams::mutant;
 
 use super::Execution;
 use super::live_keys::LiveKeys;
-use crate::features::{DATES, PAGES_FEATURES};
 use crate::model::{
     CommandReply, DELETE_RANGE_BYTES_MAX, Deadline, DecodeError, Expiry, ReplyStatus,
     SWEEP_KEYS_MAX,
@@ -34,7 +33,7 @@ impl Execution<'_> {
     /// The new deadline of a key whose current deadline is `kept`.
     pub(super) fn deadline(&self, expiry: Expiry, kept: Option<Deadline>) -> Option<Deadline> {
         match expiry {
-            Expiry::At(date) if self.features < DATES => Some(Deadline::Clock(date)),
+            Expiry::At(date) if !self.rules.has_dates() => Some(Deadline::Clock(date)),
             expiry => expiry.deadline(self.now(), kept),
         }
     }
@@ -61,7 +60,7 @@ impl Execution<'_> {
                 self.remove(key);
                 return;
             }
-            if self.features < PAGES_FEATURES {
+            if !self.rules.shares_expiry_rows() {
                 if indexed != expire_at {
                     self.put_index_entry(at, &key, Bytes::new());
                 }
@@ -198,7 +197,7 @@ impl Execution<'_> {
             return Ok(false);
         };
         let served = record.expire_at.filter(|deadline| {
-            *deadline == at || (self.features >= PAGES_FEATURES && deadline.has_scale_of(at))
+            *deadline == at || (self.rules.shares_expiry_rows() && deadline.has_scale_of(at))
         });
         let is_due = served.is_some_and(|deadline| self.now().has_reached(deadline));
         if is_due || mutant!("sweep_without_looking") {

@@ -1,6 +1,7 @@
 //! The commands with which nodes keep the records of their group.
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 use kelp_storage::DatabaseId;
 
 use super::Execution;
@@ -26,8 +27,8 @@ impl Execution<'_> {
     }
 
     pub(super) fn raise_features(&mut self, version: u32) -> CommandReply {
-        if version > self.features {
-            self.features = version;
+        if version > self.rules.version() {
+            self.rules = Rules::at(version);
             let record = encode_features(version);
             self.batch.put(MetaKey::FeatureVersion.to_bytes(), record);
         }

@@ -15,7 +15,6 @@ use kelp_redis::{Ending, KeyName, Span};
 
 use super::Execution;
 use super::live_keys::LiveKeys;
-use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 use crate::model::{Deadline, DecodeError, Revision, StampMillis};
 use crate::state::{EntryStore, StateError};
 use rows::{Fate, HEAD_KEY, Head, History, Mark, Position, generation_span};
@@ -80,7 +79,7 @@ impl Execution<'_> {
     #[inline(never)]
     pub(super) fn record_endings(&mut self) -> Result<(), StateError> {
         let mut endings = std::mem::take(&mut self.redis.journal.endings);
-        if self.features >= EXACT_FEATURES
+        if self.rules.has_pop_journal()
             && let Some(mut head) = self.current_head()?
         {
             self.redis.journal.marked = None;
@@ -291,10 +290,10 @@ impl Execution<'_> {
     fn new_mark(&self, deadline: Option<Deadline>) -> Mark {
         Mark {
             emptied: deadline.map(|deadline| (self.revision, deadline)),
-            since: if self.features < MIGRATION_FEATURES {
-                Revision::ABSENT
-            } else {
+            since: if self.rules.dates_pop_journal() {
                 self.revision
+            } else {
+                Revision::ABSENT
             },
         }
     }
@@ -306,7 +305,7 @@ impl Execution<'_> {
             Some(None) => (Revision::ABSENT, self.revision),
             Some(Some(old)) => (old.newer_from, old.cleared_at),
         };
-        (self.features >= MIGRATION_FEATURES).then_some(History {
+        self.rules.dates_pop_journal().then_some(History {
             older_from,
             newer_from: self.revision,
             cleared_at,

@@ -10,7 +10,6 @@ use kelp_redis::{KeyName, Request};
 
 use super::Execution;
 use super::pop_journal::Destination;
-use crate::features::MIGRATION_FEATURES;
 use crate::model::{CommandReply, Deadline, NodeId, ReplyStatus, Revision};
 use crate::shard::moved;
 use crate::state::StateError;
@@ -71,7 +70,7 @@ impl Execution<'_> {
         }
         self.store_overlay();
         let (name, work_before) = (KeyName { database, key }, self.work);
-        if self.features >= MIGRATION_FEATURES && !self.knows_endings(&name, popped)? {
+        if self.rules.dates_pop_journal() && !self.knows_endings(&name, popped)? {
             return Ok(CommandReply {
                 value: Bytes::from_static(TOO_OLD),
                 ..CommandReply::done(self.revision)

@@ -29,7 +29,6 @@ use super::pop_journal::PopJournal;
 use super::put_back::{may_be_put_back, take_pop_revision};
 use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
-use crate::features::{ACCESS_FEATURES, EXACT_FEATURES, HELD_BYTES_FEATURES, MIGRATION_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::shard::{PublishCount, moved};
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
@@ -166,12 +165,12 @@ impl Execution<'_> {
         let Some(mut request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
-        if self.features < MIGRATION_FEATURES
-            && (request.reports_calls || request.listed_slots.is_some())
+        if (!self.rules.reports_script_calls() && request.reports_calls)
+            || (!self.rules.lists_by_slots() && request.listed_slots.is_some())
         {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         }
-        if self.features < EXACT_FEATURES {
+        if !self.rules.has_pop_journal() {
             if request.reports_revision {
                 return Ok(CommandReply::of(ReplyStatus::Malformed));
             }
@@ -232,7 +231,7 @@ impl Execution<'_> {
         request: &Request,
         slots: Option<&SlotCheck>,
     ) -> Result<CommandReply, StateError> {
-        let limits_bytes = self.features >= HELD_BYTES_FEATURES;
+        let limits_bytes = self.rules.limits_held_bytes();
         if !self.may_start_request() {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
@@ -246,7 +245,7 @@ impl Execution<'_> {
         }
         let user = self.access.restricted_user().cloned();
         let rights = user.as_ref().map(|user| &*user.rights);
-        let older = rights.and_then(|rights| rights.at_features(self.features));
+        let older = rights.and_then(|rights| rights.under(self.rules));
         let rights = older.as_ref().or(rights);
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
         let user_id = self.user_id().0;
@@ -260,7 +259,7 @@ impl Execution<'_> {
         for refusal in outcome.script_refusals.drain(..) {
             self.redis.effects.script_refusals.push((node, refusal));
         }
-        if self.features >= EXACT_FEATURES && may_be_put_back(request) {
+        if self.rules.has_pop_journal() && may_be_put_back(request) {
             self.mark_popped(first_change)?;
             if request.reports_revision && first_change < self.changes.len() {
                 let revision = Reply::Integer(self.revision.get().cast_signed());
@@ -274,7 +273,7 @@ impl Execution<'_> {
         if limits_bytes {
             self.work += self.bytes_held_since(first_change, first_event) + value.len();
         }
-        if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
+        if outcome.has_script_flushed && self.rules.has_access() {
             self.audit(
                 AuditKind::Deletion,
                 node,
@@ -305,7 +304,9 @@ impl Execution<'_> {
     /// Whether `maxmemory` refuses an operation. Redis requests check that themselves.
     #[inline]
     pub(super) fn is_out_of_memory(&self, operation: &OperationRef<'_>) -> bool {
-        self.redis.settings.is_full && self.features >= MIGRATION_FEATURES && operation.may_store()
+        self.redis.settings.is_full
+            && self.rules.refuses_all_writes_when_full()
+            && operation.may_store()
     }
 
     fn note_surplus(&mut self, request: &Request) {
@@ -317,7 +318,7 @@ impl Execution<'_> {
 
     pub(super) fn may_start_request(&self) -> bool {
         self.redis.effects.work < ENTRY_REDIS_WORK_MAX
-            && (self.features < HELD_BYTES_FEATURES || self.work < ENTRY_HELD_BYTES_MAX)
+            && (!self.rules.limits_held_bytes() || self.work < ENTRY_HELD_BYTES_MAX)
     }
 
     /// Replaces a long reply by its digest.
@@ -480,7 +481,7 @@ impl Execution<'_> {
             consecutive,
         };
         let outcome = run_or_roll_back(&store, overlay, environment, database, |context| {
-            run(context.at_features(self.features).without_change_events())
+            run(context.with_rules(self.rules).without_change_events())
         });
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
         store.engine.check()?;

@@ -6,7 +6,6 @@ use kelp_redis::segments::{self, SEGMENT_BYTES, SHORT_KEY_BYTES_MAX, whole_bytes
 use kelp_redis::{Context, Reply};
 
 use super::Execution;
-use crate::features::PAGES_FEATURES;
 use crate::model::{Deadline, DecodeError};
 use crate::state::{Form, Record, StateError};
 
@@ -19,9 +18,9 @@ impl Execution<'_> {
     pub(super) fn needs_segments(&self, user_key: &[u8], form: Form, length: usize) -> bool {
         match form {
             Form::Plain => {
-                length > whole_bytes_max(self.features)
+                length > whole_bytes_max(self.rules)
                     && user_key.len() <= SHORT_KEY_BYTES_MAX
-                    && self.features >= PAGES_FEATURES
+                    && self.rules.has_segments()
             }
             Form::Segments => true,
             Form::Collection(_) => false,
@@ -31,7 +30,7 @@ impl Execution<'_> {
     /// Puts the string into the live record of [`Form::Segments`] at the engine's `key`.
     pub(super) fn assemble(&mut self, key: &[u8], record: &Record) -> Result<Record, StateError> {
         let bytes = record.segments(key)?.length;
-        let bytes_max = self.limits.value_bytes_max_at(self.features);
+        let bytes_max = self.limits.value_bytes_max_at(self.rules);
         if bytes > bytes_max {
             return Err(StateError::TooLarge { bytes, bytes_max });
         }

@@ -11,7 +11,6 @@ use kelp_seams::mutant;
 
 use super::Execution;
 use crate::access::AccessTable;
-use crate::features::RELAY_FEATURES;
 use crate::model::{CommandReply, GroupId, NodeId, ReplyStatus, Revision};
 use crate::shard::{
     Codec, FIRST_SHARD, MapChange, Members, PublishCount, RuleChange, ShardCommand, ShardState,
@@ -110,7 +109,7 @@ impl Execution<'_> {
         let is_message = |event: &Event| matches!(event, Event::Message { .. });
         if let Some(state) = &self.shards
             && self.slots.served.is_some()
-            && self.features >= RELAY_FEATURES
+            && self.rules.counts_publishing_entries()
             && self.redis.effects.events.iter().any(is_message)
         {
             let key = MetaKey::Published.to_bytes();

@@ -1,7 +1,6 @@
 //! Transactions: one of two lists of operations, executed atomically.
 
 use super::Execution;
-use crate::features::RELEASE_0_3_FEATURES;
 use crate::model::{
     CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, TRANSACTION_RANGE_KEYS_MAX,
     TransactionRef, TransactionReply,
@@ -27,7 +26,7 @@ impl Execution<'_> {
         database: u8,
         transaction: TransactionRef<'_>,
     ) -> Result<CommandReply, StateError> {
-        if self.features < RELEASE_0_3_FEATURES {
+        if !self.rules.budgets_transactions() {
             return self.run_branch(node, database, transaction);
         }
         if !self.try_charge(0) {
@@ -77,7 +76,7 @@ impl Execution<'_> {
             }
         }
         let start = (self.batch.len(), self.changes.len());
-        let mut answer = TransactionReply::new(holds, self.features);
+        let mut answer = TransactionReply::new(holds, self.rules);
         for operation in transaction.operations(holds) {
             let reply = self.run_step(node, database, operation)?;
             let status = match reply.status {

@@ -32,7 +32,7 @@ impl Cluster {
 
     /// With the user of [`APP`], who may use the keys that start with `a`.
     fn with_app() -> Self {
-        let mut cluster = Self::at(ACCESS_FEATURES);
+        let mut cluster = Self::at(first_with(Rules::has_access));
         let status = cluster.change(set_user("app", "+@all ~a*"));
         assert_eq!(status, ReplyStatus::Ok);
         cluster
@@ -119,7 +119,7 @@ fn redis_command(line: &str) -> Command {
 
 #[test]
 fn rules_of_release_0_3_wait_for_its_feature_version() {
-    let mut cluster = Cluster::at(ACCESS_FEATURES);
+    let mut cluster = Cluster::at(first_with(Rules::has_access));
     let scoped = || set_user("app", "+@all ~* &a:* db=1");
     assert_eq!(cluster.change(scoped()), ReplyStatus::Malformed);
     let unscoped = set_user("app", "+@all ~* -select");
@@ -127,7 +127,7 @@ fn rules_of_release_0_3_wait_for_its_feature_version() {
     let select = redis_command("select 1");
     cluster.check(APP, &select, ReplyStatus::Ok);
 
-    let raise = raise(RELEASE_0_3_FEATURES).command(0);
+    let raise = raise(first_with(Rules::has_scoped_users)).command(0);
     cluster.run(Credential::Anonymous, &raise);
     cluster.check(APP, &select, ReplyStatus::Forbidden);
     assert_eq!(cluster.change(scoped()), ReplyStatus::Ok);
@@ -323,7 +323,7 @@ fn a_change_from_an_older_table_or_against_an_invariant_is_not_made() {
 
 #[test]
 fn before_the_feature_version_credentials_and_changes_are_unknown() {
-    let mut cluster = Cluster::at(ACCESS_FEATURES - 1);
+    let mut cluster = Cluster::at(last_without(Rules::has_access));
     cluster.check(APP, &put(b"a", b"1"), ReplyStatus::UnknownFlags);
     let enable = access(Some(0), AccessChange::Enable);
     cluster.check(Credential::Anonymous, &enable, ReplyStatus::UnknownOpcode);

@@ -157,7 +157,7 @@ proptest! {
 
     #[test]
     fn outcomes_and_states_equal_the_model_after_each_sub_batch(
-        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES), Just(crate::OWN_COMMANDS_FEATURES), Just(crate::SLOT_RULE_FEATURES)],
+        version in prop_oneof![Just(1_u32), Just(5), Just(11), Just(13), Just(15)],
         entries in entries(),
     ) {
         let mut replica = Replica::new();

@@ -1,12 +1,11 @@
 //! Counts the allocations of Redis writes, and the buffers that their rows keep alive.
 
 use super::*;
-use crate::features::HELD_BYTES_FEATURES;
 
 /// The keys `h`, `s`, `l` and `x` have their elements in rows.
 fn replica() -> Replica {
     let mut replica = Replica::new();
-    replica.run_at(NOW, &[raise(HELD_BYTES_FEATURES)]);
+    replica.run_at(NOW, &[raise(first_with(Rules::limits_held_bytes))]);
     for line in ["hset h f# v", "sadd s m#", "rpush l #", "xadd x * f #"] {
         replica.run_at(NOW, &numbered(line, 0..1_000));
     }

@@ -2,11 +2,10 @@
 
 use kelp_redis::command::Command as Row;
 use kelp_redis::table::{self, Flag};
-use kelp_redis::{Outcome, Overlay, ReadCall, Reply, Settings};
+use kelp_redis::{Outcome, Overlay, ReadCall, Reply, Rules, Settings};
 
 use super::redis::{LARGE, filled};
 use super::*;
-use crate::features::PAGES_FEATURES;
 use crate::state::{CachedRequest, NotCached, StateView};
 use crate::testing::redis::{EXAMPLES, FlushedState};
 
@@ -107,7 +106,7 @@ fn a_thousand_elements_are_within_the_budget_and_many_more_are_not() {
     let script = "local v = string.rep('v', 100) for n = 1, 1000 do redis.call('hset', 'h', n, v) \
         redis.call('zadd', 'z', n, n .. v) redis.call('xadd', 'x', '*', 'f', v) \
         redis.call('sadd', 's', n .. v) end for n = 1, 10000 do redis.call('rpush', 'l', v) end";
-    for version in [RELEASE_0_3_FEATURES, PAGES_FEATURES] {
+    for version in [9, first_with(Rules::has_pages)] {
         let view = with_script(version, script);
         for line in [
             "hgetall h",
@@ -133,7 +132,7 @@ fn many_deleted_keys_end_a_scan_even_in_short_runs() {
             "for n = 1, {count} do redis.call('set', 'k' .. 10000 + n, 1) end \
              for n = 1, {count} do if n % 20 > 0 then redis.call('del', 'k' .. 10000 + n) end end"
         );
-        with_script(RELEASE_0_3_FEATURES, &script)
+        with_script(9, &script)
     };
     assert_eq!(cached(&view(400), "keys *x"), Ok(Reply::Array(Vec::new())));
     assert_eq!(cached(&view(4_000), "keys *x"), Err(NotCached::MayBlock));
@@ -141,7 +140,7 @@ fn many_deleted_keys_end_a_scan_even_in_short_runs() {
 
 #[test]
 fn a_script_ends_at_the_budget_and_reports_its_writes() {
-    let view = with_script(RELEASE_0_3_FEATURES, "return 1");
+    let view = with_script(9, "return 1");
     let trial = |line| cached_as(&view, line, Some(Settings::default()));
     assert!(!trial("eval \"return 1\" 0").unwrap().needs_log);
     let write = trial("eval \"redis.call('set', 'k', 1)\" 0").unwrap();
@@ -154,7 +153,7 @@ fn a_script_ends_at_the_budget_and_reports_its_writes() {
 fn one_large_value_is_no_work_for_a_command_that_only_shares_it() {
     let script = "redis.call('set', 'a', string.rep('a', 1e6)) \
         redis.call('set', 'b', string.rep('b', 1e6)) redis.call('set', 'c', string.rep('c', 1e5))";
-    let view = with_script(RELEASE_0_3_FEATURES, script);
+    let view = with_script(9, script);
     for line in [
         "exists a",
         "ttl a",
@@ -176,7 +175,7 @@ fn the_record_that_a_prefetch_keeps_serves_only_its_key_and_database() {
     let script = "redis.call('hset', 'a', 'f', 1) redis.call('hset', 'b', 'f', 2) \
         redis.call('select', 1) redis.call('hset', 'a', 'f', 3)";
     for database in [0, 1] {
-        let view = with_script(PAGES_FEATURES, script);
+        let view = with_script(first_with(Rules::has_pages), script);
         let target = kelp_redis::prefetch::Target::of_command(database, &[b"hget", b"a", b"f"]);
         view.prefetch([target.unwrap(); 3].into_iter());
         assert_eq!(cached(&view, "hget a f"), Ok(Reply::bulk("1")));

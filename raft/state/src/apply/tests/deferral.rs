@@ -63,7 +63,7 @@ fn comparisons(count: usize) -> Command {
 
 #[test]
 fn nothing_of_a_node_overtakes_a_deferred_command_until_the_node_knows_of_it() {
-    let mut pair = Pair::new(RELEASE_0_3_FEATURES);
+    let mut pair = Pair::new(first_with(Rules::defers_commands));
     let late = [put(b"late", b"")];
     let first = sub_batch(id(1, 1, 1), 1, &appends(10, late[0].clone()));
     let entry = vec![
@@ -89,7 +89,7 @@ fn nothing_of_a_node_overtakes_a_deferred_command_until_the_node_knows_of_it() {
 
 #[test]
 fn a_new_boot_is_not_held_back() {
-    let mut pair = Pair::new(RELEASE_0_3_FEATURES);
+    let mut pair = Pair::new(first_with(Rules::defers_commands));
     let entry = vec![
         sub_batch(id(1, 1, 1), 1, &appends(10, put(b"k", b""))),
         sub_batch(id(1, 2, 1), 0, &[put(b"k", b"")]),
@@ -99,7 +99,7 @@ fn a_new_boot_is_not_held_back() {
 
 #[test]
 fn below_feature_version_9_later_commands_are_executed() {
-    let mut pair = Pair::new(ACCESS_FEATURES);
+    let mut pair = Pair::new(8);
     let entry = vec![
         sub_batch(id(1, 1, 1), 1, &appends(10, put(b"k", b""))),
         sub_batch(id(1, 1, 2), 1, &[put(b"k", b"")]),
@@ -110,8 +110,8 @@ fn below_feature_version_9_later_commands_are_executed() {
 #[test]
 fn a_transaction_has_a_budget_of_its_own() {
     let cases = [
-        (ACCESS_FEATURES, ["........t", "t", ".........t"]),
-        (RELEASE_0_3_FEATURES, [".........", "L", ".........d"]),
+        (8, ["........t", "t", ".........t"]),
+        (9, [".........", "L", ".........d"]),
     ];
     for (version, expected) in cases {
         let Pair(mut replica, _) = Pair::new(version);
@@ -125,7 +125,7 @@ fn a_transaction_has_a_budget_of_its_own() {
 
 #[test]
 fn a_redis_request_without_budget_defers_commands_of_other_opcodes() {
-    let Pair(mut replica, _) = Pair::new(RELEASE_0_3_FEATURES);
+    let Pair(mut replica, _) = Pair::new(first_with(Rules::defers_commands));
     let huge = "srandmember e -1000000000";
     let lines = ["sadd e member", huge, huge, "incr n"];
     let mut commands = lines.map(|line| redis(line).command(0)).to_vec();

@@ -1,5 +1,4 @@
 use super::*;
-use crate::features::EPOCH_FEATURES;
 use crate::state::{Epoch, EpochRow};
 use crate::testing::golden;
 
@@ -20,7 +19,7 @@ fn an_epoch_grows_until_a_blank_entry_or_the_next_epoch() {
     let mut replica = Replica::new();
     replica.run(&[begin()]);
     assert_eq!(newest(&replica), None, "the feature version is too low");
-    replica.run(&[raise(EPOCH_FEATURES), begin()]);
+    replica.run(&[raise(first_with(Rules::has_epochs)), begin()]);
     replica.apply_together(&[membership(&[1]), BLANK, BLANK]);
     let first = newest(&replica).unwrap();
     assert_eq!(

@@ -205,7 +205,7 @@ fn a_node_stores_its_clock_offset() {
 #[test]
 fn no_index_entry_is_written_behind_the_sweep() {
     let mut replica = Replica::new();
-    replica.run_at(SECOND, &[raise(PAGES_FEATURES)]);
+    replica.run_at(SECOND, &[raise(first_with(Rules::shares_expiry_rows))]);
     let mut now = SECOND;
     for left in [1, SECOND, 60 * SECOND, 3_600 * SECOND] {
         let end = now + 2 * left;

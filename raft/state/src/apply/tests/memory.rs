@@ -1,9 +1,8 @@
 //! The limits on the bytes that one entry and one request hold.
 
-use kelp_redis::HELD_BYTES_MAX;
+use kelp_redis::{HELD_BYTES_MAX, Rules};
 
 use super::*;
-use crate::features::HELD_BYTES_FEATURES;
 
 const MIB: usize = 1 << 20;
 
@@ -34,7 +33,7 @@ fn executed_count(replica: &Replica, operations: &[Operation]) -> usize {
 
 #[test]
 fn an_entry_defers_requests_once_it_holds_32_mib() {
-    let [old, new] = [RELEASE_0_3_FEATURES, HELD_BYTES_FEATURES].map(replica_at);
+    let [old, new] = [9, 10].map(replica_at);
     for line in [
         "copy long copy#",
         // Each version stays in the changes, although only the last one is written.
@@ -58,7 +57,7 @@ fn small_rows_count_with_their_memory() {
         operation_of(&request)
     };
     let operations: Vec<_> = (0..6).map(add).collect();
-    let replica = replica_at(HELD_BYTES_FEATURES);
+    let replica = replica_at(first_with(Rules::limits_held_bytes));
     assert_eq!(executed_count(&replica, &operations), 5);
 }
 
@@ -66,7 +65,7 @@ fn small_rows_count_with_their_memory() {
 fn appends_of_the_client_port_share_the_limit() {
     let appends = vec![append("long", "x"); 6];
     let copies = each(6, "copy long copy#");
-    let replica = replica_at(HELD_BYTES_FEATURES);
+    let replica = replica_at(first_with(Rules::limits_held_bytes));
     let counts = [[&appends[..], &copies], [&copies[..], &appends]]
         .map(|operations| executed_count(&replica, &operations.concat()));
     assert_eq!(counts, [6, 11]);
@@ -85,10 +84,10 @@ fn one_request_over_its_limit_is_refused_from_feature_version_10() {
     };
     let too_large = ReplyStatus::TransactionTooLarge;
     for (version, operations, status, written_count) in [
-        (HELD_BYTES_FEATURES, multi(20, 0), ReplyStatus::Ok, 20),
-        (RELEASE_0_3_FEATURES, multi(1, 21), ReplyStatus::Ok, 1),
-        (HELD_BYTES_FEATURES, multi(1, 20), ReplyStatus::Ok, 1),
-        (HELD_BYTES_FEATURES, multi(1, 21), too_large, 0),
+        (10, multi(20, 0), ReplyStatus::Ok, 20),
+        (9, multi(1, 21), ReplyStatus::Ok, 1),
+        (10, multi(1, 20), ReplyStatus::Ok, 1),
+        (10, multi(1, 21), too_large, 0),
     ] {
         let (replies, batch, _) = replica_at(version).trial(&operations);
         assert_eq!(replies[0].status, status);

@@ -1,12 +1,11 @@
 //! Redis requests within entries, and the other opcodes on collections.
 
-use kelp_redis::Request;
 use kelp_redis::layout::{ELEMENT, RECORD, owner_of};
+use kelp_redis::{Request, Rules};
 use kelp_storage::testing::{Fault, FaultOperation, FaultRule};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
-use crate::features::REDIS_FEATURES;
 use crate::testing::redis::{FlushedState, entry_of, fixture};
 
 /// With this many elements a collection has a row for each.
@@ -43,9 +42,9 @@ fn request_is_refused_below_its_feature_version_or_if_malformed() {
         request: "\0\0\x05".into(),
     };
     let operations = [
-        raise(REDIS_FEATURES - 1),
+        raise(last_without(Rules::has_redis)),
         redis("incr n"),
-        raise(REDIS_FEATURES),
+        raise(first_with(Rules::has_redis)),
         malformed,
         redis("incr n"),
     ];
@@ -293,7 +292,7 @@ fn absent_watched_key_that_came_and_went_after_the_nodes_check_is_noticed() {
 #[test]
 fn another_opcode_sees_the_requests_before_it_in_its_sub_batch() {
     let mut replica = Replica::new();
-    replica.run(&[raise(REDIS_FEATURES)]);
+    replica.run(&[raise(first_with(Rules::has_redis))]);
     replica.run(&[redis("set k a"), append("k", "b"), redis("append k c")]);
     assert_eq!(replica.value(b"k").unwrap(), "abc");
 }

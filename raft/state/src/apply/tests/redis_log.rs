@@ -3,30 +3,19 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use kelp_redis::Request;
 use kelp_redis::layout::{element_prefix, owner_of};
 use kelp_redis::table::{self, Flag, Handler};
+use kelp_redis::{Request, Rules};
 use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::{
-    COSTS_FEATURES, EXACT_FEATURES, MIGRATION_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES,
-};
+use crate::features::{EXACT_FEATURES, MIGRATION_FEATURES};
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
-const LATER_COMMANDS: [&str; 9] = [
-    "increx",
-    "script|show",
-    "xcfgset",
-    "xidmprecord",
-    "kelp.maintain",
-    "kelp.prune",
-    "kelp.forget",
-    "kelp.get",
-    "kelp.once",
-];
+/// Commands whose handlers, not their rows, refuse them under older rules.
+const LATER_COMMANDS: [&str; 2] = ["kelp.maintain", "kelp.prune"];
 
 /// The commands and options of feature version 13.
 const OWN_EXAMPLES: &str = include_str!("../../../../redis/testdata/examples_own.txt");
@@ -65,7 +54,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
     for spec in table::all()
         .iter()
         .filter(|spec| matches!(spec.handler, Handler::Data(_)) && !spec.describes_table())
-        .filter(|spec| !spec.is_new_in_0_3() && !LATER_COMMANDS.contains(&spec.name))
+        .filter(|spec| spec.is_known(Rules::at(8)) && !LATER_COMMANDS.contains(&spec.name))
     {
         let flags = [Flag::Write, Flag::DenyOom, Flag::NoScript, Flag::Internal];
         let flags: Vec<_> = flags.into_iter().filter(|flag| spec.has(*flag)).collect();
@@ -106,7 +95,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
 fn version_9_has_its_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
     let mut replicas = [(); 2].map(|()| filled(Replica::new(), LARGE));
-    replicas[1].run_at(NOW, &[raise(RELEASE_0_3_FEATURES)]);
+    replicas[1].run_at(NOW, &[raise(9)]);
     let changed = [
         "sscan e 0",
         "scan 0 count 2",
@@ -128,7 +117,7 @@ fn version_9_has_its_golden_replies_work_and_writes() {
 #[test]
 fn version_13_has_its_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let replicas = [SIZES_FEATURES, OWN_COMMANDS_FEATURES].map(|version| {
+    let replicas = [12, 13].map(|version| {
         let mut replica = filled(Replica::new(), LARGE);
         replica.run_at(NOW, &[raise(version)]);
         replica
@@ -148,7 +137,7 @@ fn version_13_has_its_golden_replies_work_and_writes() {
 #[test]
 fn version_19_has_its_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let mut replicas = [COSTS_FEATURES - 1, COSTS_FEATURES].map(|version| {
+    let mut replicas = [18, 19].map(|version| {
         let mut replica = Replica::new();
         replica.run_at(NOW, &[raise(version)]);
         replica
@@ -218,7 +207,7 @@ fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes
     SORTS_WRITES.set(true);
     let (mut replica, mut golden) = (Replica::new(), String::new());
     let whole = set("whole", "0123456789".repeat(7_000));
-    replica.run_at(NOW, &[raise(PAGES_FEATURES), whole]);
+    replica.run_at(NOW, &[raise(11), whole]);
     let lines = include_str!("../../../../redis/testdata/examples_segments.txt").lines();
     let opcodes = [
         ("opcode append", append("whole", "x")),
@@ -251,7 +240,7 @@ fn pages_of_version_11_have_their_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
     let (mut paged, mut unconverted) = (Replica::new(), filled(Replica::new(), LARGE));
     for replica in [&mut paged, &mut unconverted] {
-        replica.run_at(NOW, &[raise(PAGES_FEATURES)]);
+        replica.run_at(NOW, &[raise(11)]);
     }
     let (mut replicas, mut golden) = ([filled(paged, LARGE), unconverted], String::new());
     for line in EXAMPLES.lines().filter(|line| !line.starts_with("command")) {
@@ -306,11 +295,11 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     let log: Vec<_> = (0..720)
         .map(|index| {
             let commands = match index % 80 {
-                _ if index == 200 => vec![raise(RELEASE_0_3_FEATURES)],
-                _ if index == 330 => vec![raise(PAGES_FEATURES)],
-                _ if index == 450 => vec![raise(SIZES_FEATURES)],
-                _ if index == 550 => vec![raise(OWN_COMMANDS_FEATURES)],
-                _ if index == 630 => vec![raise(COSTS_FEATURES)],
+                _ if index == 200 => vec![raise(9)],
+                _ if index == 330 => vec![raise(11)],
+                _ if index == 450 => vec![raise(12)],
+                _ if index == 550 => vec![raise(13)],
+                _ if index == 630 => vec![raise(19)],
                 10 | 40 if index > 560 => EXAMPLES_19.lines().map(redis).collect(),
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),

@@ -23,7 +23,10 @@ fn counts(replica: &Replica) -> (usize, usize) {
 fn check_renewals(start: &str, renew: impl Fn(u64, u64) -> Vec<Operation>) {
     for jitter_max in [1, HOUR / 10] {
         let mut replica = Replica::new();
-        replica.run_at(NOW, &[raise(PAGES_FEATURES), redis(start)]);
+        replica.run_at(
+            NOW,
+            &[raise(first_with(Rules::shares_expiry_rows)), redis(start)],
+        );
         let mut deadline = 0;
         for now in (NOW..NOW + 5 * HOUR).step_by(60_000) {
             let ttl = HOUR + xxh3_64(&now.to_be_bytes()) % jitter_max;
@@ -79,7 +82,7 @@ fn renewals_by_requests_keep_few_entries_and_expire_on_time() {
 fn a_later_deadline_writes_only_the_record_and_keeps_an_entry_of_an_older_version() {
     let mut replica = Replica::new();
     let old = set_expiring("k", Expiry::After(HOUR));
-    replica.run_at(NOW, &[old, raise(PAGES_FEATURES)]);
+    replica.run_at(NOW, &[old, raise(first_with(Rules::shares_expiry_rows))]);
     let writes = |operations: &[Operation]| replica.trial(operations).1.len();
     let later = expire("k", Expiry::After(9 * HOUR));
     assert_eq!(writes(std::slice::from_ref(&later)) - writes(&[]), 1);
@@ -108,7 +111,7 @@ fn sweeps_of_distant_deadlines_equal_the_model() {
         };
         let operation = match below(8) {
             _ if index < 2 => raise(5),
-            _ if index == 300 => raise(PAGES_FEATURES),
+            _ if index == 300 => raise(first_with(Rules::shares_expiry_rows)),
             0 => set_expiring(key, Expiry::Keep),
             1 => set_expiring(key, expiry),
             2 => increment(key, 1, expiry),

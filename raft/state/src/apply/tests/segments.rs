@@ -1,7 +1,7 @@
 //! Strings in segments under the opcodes, in views and for watchers.
 
-use kelp_redis::Kind;
 use kelp_redis::layout::ELEMENT;
+use kelp_redis::{Kind, Rules};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
@@ -24,7 +24,11 @@ fn large_and(tail: &str) -> Bytes {
 /// The key `k` has `large_and("x")` in segments.
 fn replica() -> Replica {
     let mut replica = Replica::new();
-    let operations = [raise(PAGES_FEATURES), set("k", large()), append("k", "x")];
+    let operations = [
+        raise(first_with(Rules::has_segments)),
+        set("k", large()),
+        append("k", "x"),
+    ];
     replica.run_at(NOW, &operations);
     replica
 }
@@ -63,9 +67,9 @@ fn opcodes_on_large_strings_equal_the_model() {
     let (mut replica, mut model) = (Replica::new(), ReferenceModel::default());
     for index in 0..400 {
         let chosen: Vec<_> = match index {
-            20 => vec![raise(PAGES_FEATURES)],
-            200 => vec![raise(crate::COSTS_FEATURES)],
-            _ if index < 2 => vec![raise(RELEASE_0_3_FEATURES)],
+            20 => vec![raise(first_with(Rules::has_segments))],
+            200 => vec![raise(first_with(Rules::splits_medium_strings))],
+            _ if index < 2 => vec![raise(9)],
             _ => (0..3)
                 .map(|_| operations[below(operations.len())].clone())
                 .collect(),
@@ -159,7 +163,7 @@ fn views_read_a_string_up_to_the_limit_of_their_feature_version() {
     let mut replica = replica();
     replica.run_at(NOW, &[redis("setrange k 9999999 x")]);
     assert!(replica.view().get(0, b"k").is_err());
-    replica.run_at(NOW, &[raise(crate::SIZES_FEATURES)]);
+    replica.run_at(NOW, &[raise(first_with(Rules::has_large_values))]);
     assert_eq!(replica.record(b"k").value.len(), 10_000_000);
 }
 
@@ -271,7 +275,7 @@ fn a_watcher_must_scan_again_after_a_revision_with_more_bytes_than_are_kept() {
 #[test]
 fn a_string_that_is_put_and_renewed_again_and_again_has_the_rows_of_one_copy() {
     let mut replica = Replica::new();
-    replica.run_at(NOW, &[raise(crate::COSTS_FEATURES)]);
+    replica.run_at(NOW, &[raise(first_with(Rules::splits_medium_strings))]);
     let saved = |byte, length| {
         let put = Operation::Put {
             key: "k".into(),

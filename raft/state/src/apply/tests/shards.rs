@@ -4,10 +4,9 @@ mod adoption;
 mod numbered;
 mod rejoin;
 
-use kelp_redis::Reply;
+use kelp_redis::{Reply, Rules};
 
 use super::*;
-use crate::features::SHARD_FEATURES;
 use crate::model::{CommandIdentity, GroupId, SessionId};
 use crate::shard::{
     Codec, FIRST_SHARD, MapChange, RuleChange, ShardCommand, ShardState, SharedTable,
@@ -50,7 +49,7 @@ impl Replica {
     fn planned() -> Self {
         let mut replica = Self::new();
         replica.apply(&membership(&[1]));
-        replica.run(&[raise(SHARD_FEATURES)]);
+        replica.run(&[raise(first_with(Rules::has_shards))]);
         replica.refuses(&plan(None, 2), "needs the slot rule");
         replica.run(&[Operation::SlotRule {
             change: RuleChange::Enable,

@@ -1,7 +1,6 @@
 //! The slot rule in the log.
 
 use super::*;
-use crate::features::SLOT_RULE_FEATURES;
 use crate::shard::{RuleChange, SlotGuard};
 use crate::testing::golden;
 
@@ -13,7 +12,10 @@ fn change(change: RuleChange) -> Operation {
 
 fn after(first: RuleChange) -> Replica {
     let mut replica = Replica::new();
-    replica.run_at(NOW, &[raise(SLOT_RULE_FEATURES), change(first)]);
+    replica.run_at(
+        NOW,
+        &[raise(first_with(Rules::has_slot_rule)), change(first)],
+    );
     replica.restart();
     replica
 }
@@ -33,7 +35,10 @@ fn violations() -> [Operation; 7] {
 #[test]
 fn the_rule_needs_its_feature_version() {
     let mut replica = Replica::new();
-    let replies = replica.run(&[raise(SLOT_RULE_FEATURES - 1), change(RuleChange::Enable)]);
+    let replies = replica.run(&[
+        raise(last_without(Rules::has_slot_rule)),
+        change(RuleChange::Enable),
+    ]);
     assert_eq!(replies[1], status(ReplyStatus::UnknownOpcode));
     assert!(!replica.applier.slot_rule().is_enforced);
 }

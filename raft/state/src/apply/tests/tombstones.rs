@@ -32,7 +32,7 @@ fn assert_few_engine_scans(work: impl FnOnce()) {
 
 #[test]
 fn an_entry_passes_the_tombstones_of_the_engine_once() {
-    for version in [ACCESS_FEATURES, RELEASE_0_3_FEATURES] {
+    for version in [8, 9] {
         let replica = with_tombstones(version);
         assert_few_engine_scans(|| {
             assert_eq!(replica.trial(&[redis(SEARCHES)]).0[0].value, ":2\r\n");
@@ -50,7 +50,7 @@ fn an_entry_passes_the_tombstones_of_the_engine_once() {
 
 #[test]
 fn a_script_on_a_view_passes_them_once() {
-    let view = with_tombstones(RELEASE_0_3_FEATURES).view();
+    let view = with_tombstones(9).view();
     let request = request(SEARCHES);
     assert_few_engine_scans(|| {
         let outcome = view.redis(1).unwrap().execute(0, &request).unwrap();
@@ -60,7 +60,7 @@ fn a_script_on_a_view_passes_them_once() {
 
 #[test]
 fn a_scan_sees_later_writes_among_the_deletes_of_the_batch() {
-    let replica = with_tombstones(RELEASE_0_3_FEATURES);
+    let replica = with_tombstones(9);
     let operations = [
         repeat(2_000, "'set', 'p' .. n, 1"),
         repeat(2_000, "'del', 'p' .. n"),

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use kelp_redis::Rules;
 use kelp_redis::cluster::slot_of;
 use proptest::prelude::*;
 
@@ -10,6 +11,7 @@ use super::*;
 use crate::counts::exact::{LOOKUP_COUNT_MIN, SCOPE_COUNT_MAX};
 use crate::counts::journal::JOURNAL_BYTES_MAX;
 use crate::model::{Expiry, StampMillis};
+use crate::testing::{first_with, last_without};
 
 fn all(database: u8) -> KeyScope {
     KeyScope::of_ranges(database, vec![(Bytes::new(), None)])
@@ -288,7 +290,11 @@ fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
         assert_eq!(found, expected);
         counts
     };
-    let [old, new] = [crate::COSTS_FEATURES - 1, crate::COSTS_FEATURES].map(walk);
+    let [old, new] = [
+        last_without(Rules::indexes_value_heads),
+        first_with(Rules::indexes_value_heads),
+    ]
+    .map(walk);
     assert!(
         new[0] + 30 <= old[0] && new[1] + 30 <= old[1],
         "{old:?} {new:?}"

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use kelp_redis::find_orphans;
 
 use super::*;
-use crate::features::COSTS_FEATURES;
 use crate::model::{Condition, Expiry};
 use crate::testing::operations::{set_expiring, swap, transaction};
 use crate::testing::redis::{operation_of, request};
@@ -13,7 +12,7 @@ impl Counted {
     /// A leader with 300 streams.
     fn leading() -> Self {
         let mut counted = Self::new();
-        counted.apply(&[raise(COSTS_FEATURES)]);
+        counted.apply(&[raise(19)]);
         counted.reclaim();
         counted.for_keys(0..300, |key| redis(&format!("xadd {key} 1-1 f v")));
         counted

@@ -65,7 +65,7 @@ fn a_payload_in_parts_restores_what_was_dumped() {
         let is_refused =
             restore_parts(&mut other, &parts) == Reply::Error("ERR Bad data format".into());
         assert_eq!(is_refused, !add.starts_with("rpush"), "{add}");
-        other.features = COSTS_FEATURES - 1;
+        other.features = last_without(Rules::restores_in_parts);
         assert_eq!(restore_parts(&mut other, &parts), Reply::Null);
     }
 }
@@ -90,7 +90,7 @@ fn a_group_and_its_consumer_continue_in_the_next_part() {
         let parts = parts_of(&payload);
         assert_eq!(parts.len(), part_count);
         let mut old = server.clone();
-        old.features = crate::PARTS_FEATURES - 1;
+        old.features = last_without(Rules::restores_groups_in_parts);
         assert!(matches!(restore_parts(&mut old, &parts), Reply::Error(_)));
         assert_eq!(restore_parts(&mut server, &parts), Reply::ok());
         assert!(server.outcome("dump b").reply.eq(&Reply::Bulk(payload)));

@@ -4,10 +4,10 @@ use bytes::Bytes;
 
 use crate::collection::Collection;
 use crate::layout::put_varint;
-use crate::testing::Server;
+use crate::testing::{Server, last_without};
 use crate::types::sorted_set::index::{COUNTERS, Index, ORDER};
 use crate::types::sorted_set::position::{self, before_score};
-use crate::{Context, Kind, Result};
+use crate::{Context, Kind, Result, Rules};
 
 const COUNT: u32 = 10_000_000;
 
@@ -111,7 +111,7 @@ fn a_scan_of_few_pages_reads_no_row_of_a_name() {
     assert!(server.cost.0 < 10, "{:?}", server.cost);
     assert!(server.run("zscan z 0 count 299").contains(" *598 "));
     let mut old = server.clone();
-    old.features = crate::PARTS_FEATURES - 1;
+    old.features = last_without(Rules::scans_small_trees);
     for cursor in [0_u64, 1 << 31, (1 << 32) - (1 << 26), 1 << 47, u64::MAX] {
         let line = format!("zscan z {cursor}");
         assert_eq!(server.run(&line), old.run(&line));
@@ -122,7 +122,7 @@ fn a_scan_of_few_pages_reads_no_row_of_a_name() {
     server.run("zremrangebyrank z 100 -1");
     server.check_start("zscan z 0", "*2 $1 0 *200 ");
     assert!(server.cost.0 < 5, "{:?}", server.cost);
-    server.features = crate::COSTS_FEATURES - 1;
+    server.features = last_without(Rules::scans_whole_trees);
     server.run("zscan z 0 count 300");
     assert_eq!(server.cost.0, 101);
 }

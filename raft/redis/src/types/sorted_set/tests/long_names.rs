@@ -1,8 +1,8 @@
 //! Members that are longer than their positions.
 
 use crate::collection::members::NAME_BYTES_MAX;
-use crate::testing::Server;
-use crate::{EXACT_FEATURES, MIGRATION_FEATURES, RELEASE_0_3_FEATURES};
+use crate::testing::{Server, last_without};
+use crate::{EXACT_FEATURES, MIGRATION_FEATURES, Rules};
 
 const TIE: &str = "-ERR members with equal scores must differ within their first 4096 bytes";
 
@@ -56,7 +56,7 @@ fn each_way_to_a_tie_is_refused_and_changes_nothing() {
 
 #[test]
 fn a_stored_tie_refuses_only_the_bounds_within_it_and_can_be_removed() {
-    for features in [RELEASE_0_3_FEATURES, EXACT_FEATURES - 1] {
+    for features in [last_without(Rules::has_pages), EXACT_FEATURES - 1] {
         let mut server = server_with_tie(features);
         server.check(&long("zlexcount tied [@b +"), TIE);
         server.check(&long("zremrangebylex tied - [@b"), TIE);
@@ -129,7 +129,7 @@ fn a_stored_tie_answers_like_the_same_members_with_short_names() {
         "zremrangebyrank k 1 2",
         "zrange k 0 -1",
     ];
-    for features in [RELEASE_0_3_FEATURES, EXACT_FEATURES - 1] {
+    for features in [last_without(Rules::has_pages), EXACT_FEATURES - 1] {
         let (mut server, mut short) = (server_with_long_tie(features, 0), Server::new());
         let add = "zadd k 0 first 1 @a 1 @b 1 @c 1 @d 1 @e 1 @f 1 @g 1 @h 2 last";
         short.check(add, ":10");

@@ -3,7 +3,8 @@
 use super::*;
 use crate::acl::Rights;
 use crate::shard::SlotCheck;
-use crate::{COSTS_FEATURES, Request};
+use crate::testing::{first_with, last_without};
+use crate::{Request, Rules};
 
 const CLAIM: &str = "xreadgroup group g d count 1 block 0 claim 500 streams s >";
 
@@ -114,7 +115,7 @@ fn below_its_feature_version_it_is_a_syntax_error_whatever_its_keys() {
             .unwrap()
             .needed_features(&split(line))
     };
-    assert_eq!(needed(plain), COSTS_FEATURES);
+    assert_eq!(needed(plain), first_with(Rules::claims_idle_entries));
     assert_eq!(needed("xreadgroup group claim claim streams claim >"), 0);
     let script = format!("eval 'return redis.call(unpack(ARGV))' 0 {plain}");
     let mut rights = Rights::none("u");
@@ -122,8 +123,8 @@ fn below_its_feature_version_it_is_a_syntax_error_whatever_its_keys() {
     for line in [plain, &format!("kelp.once id {plain}"), &script] {
         for (rights, refusal) in [(Some(&rights), "permissions"), (None, "CROSSSLOT")] {
             for (features, text) in [
-                (COSTS_FEATURES - 1, "syntax error"),
-                (COSTS_FEATURES, refusal),
+                (last_without(Rules::claims_idle_entries), "syntax error"),
+                (first_with(Rules::claims_idle_entries), refusal),
             ] {
                 let (mut server, slots) = (
                     Server {

@@ -1,7 +1,7 @@
 //! Random stream commands against the recorded replies of redis-server.
 
-use crate::testing::{Random, assert_as_recorded, assert_as_recorded_at};
-use crate::{COSTS_FEATURES, RELEASE_0_3_FEATURES, Reply};
+use crate::testing::{Random, assert_as_recorded, assert_as_recorded_at, first_with, last_without};
+use crate::{Reply, Rules};
 
 /// `@N` stands for the number of the line divided by eight, less N, so that ids keep growing.
 const WORDS: &[(&str, &[&str])] = &[
@@ -179,7 +179,12 @@ fn reads_with_claim_reply_as_redis_8_8() {
     let with_time =
         |(line, at): (String, u64)| line.replace("PAST", &(at * 7_919 % 10_007).to_string());
     let lines: Vec<_> = lines.map(with_time).collect();
-    assert_as_recorded_at(COSTS_FEATURES, "stream-claim", &lines, normalize);
+    assert_as_recorded_at(
+        first_with(Rules::claims_idle_entries),
+        "stream-claim",
+        &lines,
+        normalize,
+    );
 }
 
 #[test]
@@ -206,7 +211,7 @@ fn malformed_commands_reply_as_redis() {
         all.push(words.join(" "));
     }
     // Redis 7.2 refuses `+` in XREAD.
-    let features = RELEASE_0_3_FEATURES - 1;
+    let features = last_without(Rules::has_reference_policies);
     assert_as_recorded_at(features, "stream-malformed", &all, normalize);
 }
 

@@ -1,7 +1,6 @@
 //! The numbers of relaying nodes.
 
 use super::*;
-use crate::features::RELAY_FEATURES;
 
 /// Of the key `a`.
 const CANCEL: Operation = Operation::Cancel { slot: 15_495 };
@@ -15,7 +14,7 @@ fn opening() -> Command {
 
 fn opened() -> (Replica, SessionId) {
     let mut replica = Replica::planned();
-    replica.run(&[raise(RELAY_FEATURES)]);
+    replica.run(&[raise(first_with(Rules::has_numbered_commands))]);
     let session = SessionId::new(replica.execute(&[opening()])[0].revision.get());
     (replica, session)
 }
