@@ -10,13 +10,12 @@ use kelp_client::{
     Client, ClientError, CollectionType, Condition, Content, Expiry, Operation, ScanOptions,
     Status, Transaction, WatchOptions,
 };
-use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{
     RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction, SessionId,
     VALUE_BYTES_MAX, Watch, WriteOptions, encode_request,
 };
 
-use crate::cluster::{ClusterOptions, TestCluster, assert_refused, eventually_async, long_timeout};
+use crate::cluster::{TestCluster, assert_refused, eventually_async, long_timeout};
 use crate::raw::{RawConnection, hello};
 
 /// Commands that are separated by `; `, with spaces between their arguments.
@@ -127,14 +126,6 @@ async fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
     let written = send("MGET k k k k k k; DEL k").await;
     assert!(matches!(written, Err(ClientError::AnswerLost { .. })));
     assert_eq!(run(&client, "EXISTS k").await, "*1 :0");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn writes_need_the_feature_version_and_reads_do_not() {
-    let options = ClusterOptions::with(|options| options.features = Some(FIRST_RELEASE_FEATURES));
-    let cluster = TestCluster::start_with(1, options);
-    assert_eq!(run(&cluster.client(0), "SCARD s").await, "*1 :0");
-    wait_for_refusal(&cluster, "SADD s b", "feature version 7").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -174,10 +174,6 @@ pub enum Property {
     /// Under the slot rule it may name any keys, and is atomic only for those of one slot.
     AtomicPerSlot,
 
-    /// Argument 2 is an offset in bytes, up to which a string grows.
-    GrowsToByteOffset,
-    /// Argument 2 is an offset in bits, up to which a string grows.
-    GrowsToBitOffset,
     /// A write that keeps what it reads, for its reply or to write it again.
     CollectsReads,
     /// A read that can pass many large values without keeping them.

@@ -172,11 +172,6 @@ impl MemoryPlan {
         }
     }
 
-    /// Whether the unassigned memory is enough for an entry that uses all its work budget.
-    pub(crate) fn has_memory_for_any_entry(&self) -> bool {
-        self.long_reads as u64 >= 2 * WORK_MAX
-    }
-
     /// The largest reply of a read. While it is encoded, the read holds it twice.
     pub(crate) fn reply_bytes_max(&self) -> usize {
         REPLY_BYTES_MAX.min(self.long_reads / 2).min(self.replies)

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::table::Flag;
-use kelp_state::REDIS_FEATURES;
 
 use crate::ports::connections::PortContext;
-use crate::replica::features::KNOWN_FEATURES;
+use crate::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
 
 /// A request that deletes this many keys is audited. Routine cleanups delete fewer.
 pub(crate) const KEYS_MANY: usize = 1_000;
@@ -38,10 +37,17 @@ impl Admission {
         self.full_disk = port.disk_space.refusal();
     }
 
-    /// The feature version from which apply knows this call, if the cluster is below it.
-    pub(crate) fn missing_features(&self, command: &Command, words: &[Bytes]) -> Option<u32> {
-        let needed = command.needed_features(words).max(REDIS_FEATURES);
-        (self.features < needed).then_some(needed)
+    /// Whether the shard serves below the newest feature version of this program. Before it serves,
+    /// commands wait for the first raise, which takes a new cluster to the newest version.
+    #[inline]
+    pub(crate) fn is_upgrading(&self) -> bool {
+        (SERVING_FEATURES..KNOWN_FEATURES.newest).contains(&self.features)
+    }
+
+    /// The feature version from which apply knows this call, if the shard is below it.
+    pub(crate) fn awaited_version(&self, command: &Command, words: &[Bytes]) -> Option<u32> {
+        Some(command.needed_features(words))
+            .filter(|needed| self.is_upgrading() && self.features < *needed)
     }
 
     /// Why a full disk refuses the command, if it does.
@@ -81,20 +87,21 @@ mod tests {
     #[test]
     fn a_call_needs_the_version_of_its_command_and_of_its_options() {
         for (text, needed) in [
-            ("hset k f v", 7),
-            ("delifeq k v", 9),
-            ("set k v ifrev 1", 13),
-            ("kelp.once id incr k", 13),
+            ("hset k f v", None),
+            ("zscan z 0", None),
+            ("increx k", Some(23)),
+            ("zscan z 0 noscores", Some(23)),
+            ("kelp.once id increx k", Some(23)),
         ] {
             let (command, words) = call(text);
-            let missing = [needed - 1, needed].map(|features| {
-                Admission {
+            let awaited = [21, 23].map(|features| {
+                let admission = Admission {
                     features,
                     full_disk: None,
-                }
-                .missing_features(command, &words)
+                };
+                admission.awaited_version(command, &words)
             });
-            assert_eq!(missing, [Some(needed), None], "{text}");
+            assert_eq!(awaited, [needed, None], "{text}");
         }
     }
 

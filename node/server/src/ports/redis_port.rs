@@ -66,8 +66,9 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use kelp_client::BoxStream;
+use kelp_redis::Settings;
 use kelp_seams::Monotonic;
-use kelp_state::{GroupId, NodeId, RELEASE_0_3_FEATURES};
+use kelp_state::{GroupId, NodeId};
 use kelp_storage::Database;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
@@ -240,10 +241,10 @@ impl RedisContext {
         Ok(Slot::Unauthenticated(slots.unauthenticated(permit)))
     }
 
-    /// Ready when the log has the present counts of subscribers; `None` while it takes none.
-    fn subscriptions_logged(&self) -> Option<impl Future<Output = ()> + use<>> {
-        let has_counts = self.replica().raft.features() >= RELEASE_0_3_FEATURES;
-        has_counts.then(|| self.registry().subscriber_counts.logged())
+    /// The applied settings of CONFIG SET.
+    #[inline]
+    fn settings(&self) -> Settings {
+        self.replica().raft.redis_settings().unwrap_or_default()
     }
 
     fn next_seed(&self) -> u64 {
@@ -312,9 +313,8 @@ pub(crate) async fn run(
     context.put_backs.finish().await;
     let closed = super::relay::close_idle(port, outbound, Duration::ZERO);
     let _closed_or_left_to_eviction = tokio::time::timeout(UNCOUNT_TIME_MAX, closed).await;
-    if let Some(logged) = context.subscriptions_logged() {
-        let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
-    }
+    let logged = context.registry().subscriber_counts.logged();
+    let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     publish::finish(&context).await;
 }
 

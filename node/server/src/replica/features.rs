@@ -35,5 +35,8 @@ pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
     newest: 3,
 };
 
+/// The lowest feature version at which a node serves, and that its peers must support: that of 0.4.0.
+pub const SERVING_FEATURES: u32 = 21;
+
 #[cfg(test)]
 mod tests;

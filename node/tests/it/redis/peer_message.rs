@@ -16,8 +16,7 @@ const GOLDEN: [&[u8]; 4] = [
 fn golden_requests_are_accepted_and_damaged_ones_do_not_panic() {
     let mut rest = Bytes::from(GOLDEN.concat());
     for operation in [
-        "publish", "ask", "used", "port", "endpoint", "sentinel", "counted", "shard", "division",
-        "copies",
+        "publish", "ask", "used", "endpoint", "sentinel", "counted", "shard", "division", "copies",
     ] {
         let mut request = rest.clone();
         Reply::decode(&mut rest).expect("it is RESP");

@@ -2,14 +2,12 @@
 
 use bytes::{Bytes, BytesMut};
 use kelp_client::{ClientError, Operation, Outcome, ScanOptions, Transaction, WatchOptions};
-use kelp_state::SIZES_FEATURES;
 use kelp_wire::{
     FEATURE_LARGE_VALUES, Hello, LARGE_VALUE_BYTES_MAX, Request, Revision, Scan, ScanEntries,
     Status, VALUE_BYTES_MAX, Watch,
 };
 
 use super::*;
-use crate::cluster::assert_refused;
 use crate::raw::{RawConnection, get, put, request};
 
 const MIB: usize = 1 << 20;
@@ -69,27 +67,6 @@ fn beyond_a_limit_the_error_names_it_and_the_connection_continues() {
     assert!(ask(&mut wire, &[b"SET", b"k", &bytes]).starts_with("-ERR"));
     wire.check_start("EXEC", "-EXECABORT");
     wire.check("EXISTS k l m", ":0");
-}
-
-#[test]
-fn below_the_feature_version_the_old_limits_hold() {
-    let features = KnownFeatures {
-        oldest: 1,
-        newest: SIZES_FEATURES - 1,
-    };
-    let (cluster, mut wire) = alone_with(ClusterOptions::with(|options| {
-        options.features = Some(features);
-    }));
-    wire.until("CONFIG SET maxmemory 0", "OK");
-    let value = vec![b'v'; 10 * MIB];
-    assert!(ask(&mut wire, &[b"SET", b"k", &value]).ends_with("(8388608 bytes)"));
-    assert!(ask(&mut wire, &[b"RPUSH", b"k", &value]).contains("over 9437136 bytes"));
-    block_on(async {
-        let client = cluster.client(0);
-        assert_refused(client.put("k", &value).await, Status::TooLarge, "9437184");
-        let longer = &value[..=VALUE_BYTES_MAX];
-        assert_refused(client.put("k", longer).await, Status::TooLarge, "8 MiB");
-    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -28,7 +28,7 @@ commands! {
         "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_comparison(&arguments[1]) };
     "bitpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
-    "setbit" 4 [Write DenyOom; GrowsToBitOffset] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
+    "setbit" 4 [Write DenyOom] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
         "Changes one bit and returns its old value.";
 }
 

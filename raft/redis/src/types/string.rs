@@ -58,7 +58,7 @@ commands! {
         "Stores a string with a TTL in seconds.";
     "setnx" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::SetIfAbsent)) => replace::msetnx, "1.0.0"
         "Stores a string if the key is absent.";
-    "setrange" 4 [Write DenyOom; GrowsToByteOffset] OneKey: Write, Log => setrange, "2.2.0"
+    "setrange" 4 [Write DenyOom] OneKey: Write, Log => setrange, "2.2.0"
         "Writes bytes at an offset of a string.";
     "strlen" 2 [ReadOnly Fast] OneKey: Read, View => strlen, "2.2.0" "Returns the bytes in a string.";
     "substr" 4 [ReadOnly] OneKey: Read, View => getrange, "1.0.0" "The old name of GETRANGE.";

@@ -1,7 +1,7 @@
 //! Turns the outcomes of writes, and the refusals of the lane, into replies and failures.
 
 use kelp_redis::acl::{MissingRight, with_advice};
-use kelp_state::{CommandReply, ReplyStatus, value_bytes_max};
+use kelp_state::{CommandReply, LARGE_VALUE_BYTES_MAX, ReplyStatus};
 use kelp_wire::{RespEncoder, Status};
 
 use crate::access;
@@ -38,7 +38,7 @@ pub(super) fn write_failure(
 ) -> Option<Failure> {
     match outcome {
         WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::ValueTooLarge => {
-            Some(value_too_large(port.replica.raft.features()))
+            Some(value_too_large())
         }
         WriteOutcome::Done { reply, .. } => apply_failure(reply),
         WriteOutcome::Executed if answer == Answer::Ok => None,
@@ -118,7 +118,7 @@ pub(super) fn apply_failure(reply: &CommandReply) -> Option<Failure> {
 }
 
 /// The failure of a command that apply would not know yet.
-pub(super) fn needs_upgrade(features: u32, is_held: bool) -> Failure {
+pub(super) fn upgrade_failure(features: u32, is_held: bool) -> Failure {
     let hold = if is_held {
         " and `kelp upgrade finish` has run"
     } else {
@@ -130,10 +130,9 @@ pub(super) fn needs_upgrade(features: u32, is_held: bool) -> Failure {
     ))
 }
 
-pub(super) fn value_too_large(features: u32) -> Failure {
-    let bytes_max = value_bytes_max(features);
+pub(super) fn value_too_large() -> Failure {
     Failure::new(format!(
-        "ERR string exceeds maximum allowed size ({bytes_max} bytes)"
+        "ERR string exceeds maximum allowed size ({LARGE_VALUE_BYTES_MAX} bytes)"
     ))
 }
 

@@ -1,12 +1,10 @@
 //! Maps numeric SCAN cursors to keys.
 //!
 //! ```text
-//! short: 2^45 + (node u16 | entry u36)     entry: low 8 bits of the boot | counter u28
-//! long:  node u16 | entry u48              entry: low 20 bits of the boot | counter u28
+//! 2^45 + (node u16 | entry u36)     entry: low 8 bits of the boot | counter u28
 //! ```
 //!
-//! A short cursor fits a double. Members of release 0.2.0 know only the long form, so it is used below
-//! feature version 9. The numbers below both forms are the cursors of scripts.
+//! A cursor fits a double. The numbers below 2^45 are the cursors of scripts.
 //!
 //! A key does not fit into a cursor, so the node that served a page stores its last key and other
 //! nodes query it. If the entry is lost or evicted, the scan restarts: clients may see keys twice
@@ -22,7 +20,7 @@ use kelp_admin::lock::lock;
 use kelp_raft::{EnvelopeError, NODE_KIND_FIRST, PeerReply, PeerRequest};
 use kelp_redis::STORED_CURSOR_BITS;
 use kelp_seams::WallMillis;
-use kelp_state::{Boot, GroupId, NodeId, RELEASE_0_3_FEATURES};
+use kelp_state::{Boot, GroupId, NodeId};
 
 /// The kind of the cursor lookup message.
 pub(crate) const CURSOR: u8 = NODE_KIND_FIRST + 2;
@@ -33,35 +31,12 @@ const ENTRY_COUNT_MAX: usize = 65_536;
 /// Bytes of keys that are kept.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
 
-const ENTRY_BITS: u32 = 48;
+const OFFSET: u64 = 1 << STORED_CURSOR_BITS;
+const ENTRY_BITS: u32 = 36;
 const COUNTER_BITS: u32 = 28;
+const ENTRY_MASK: u64 = (1 << ENTRY_BITS) - 1;
 const BOOT_MASK: u64 = (1 << (ENTRY_BITS - COUNTER_BITS)) - 1;
 const COUNTER_MASK: u64 = (1 << COUNTER_BITS) - 1;
-const SHORT_ENTRY_BITS: u32 = 36;
-/// The bits of the boot that both forms have.
-const SHORT_BOOT_MASK: u64 = (1 << SHORT_ENTRY_BITS) - 1 - COUNTER_MASK;
-
-/// The form of the cursors that nodes return.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Form {
-    offset: u64,
-    entry_bits: u32,
-}
-
-impl Form {
-    pub(crate) fn at_features(features: u32) -> Self {
-        let (offset, entry_bits) = if features >= RELEASE_0_3_FEATURES {
-            (1 << STORED_CURSOR_BITS, SHORT_ENTRY_BITS)
-        } else {
-            (0, ENTRY_BITS)
-        };
-        Self { offset, entry_bits }
-    }
-
-    fn entry_mask(self) -> u64 {
-        (1 << self.entry_bits) - 1
-    }
-}
 
 /// The position of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,16 +76,16 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    pub(crate) fn number(self, form: Form) -> u64 {
-        let node = u64::from(self.node.get()) << form.entry_bits;
-        form.offset + (node | (self.entry & form.entry_mask()))
+    pub(crate) fn number(self) -> u64 {
+        let node = u64::from(self.node.get()) << ENTRY_BITS;
+        OFFSET + (node | self.entry)
     }
 
     /// A number that names no node gets node 0: it may be the cursor of a script.
-    pub(crate) fn from_number(number: u64, form: Form) -> Self {
-        let node = u16::try_from(number.saturating_sub(form.offset) >> form.entry_bits);
+    pub(crate) fn from_number(number: u64) -> Self {
+        let node = u16::try_from(number.saturating_sub(OFFSET) >> ENTRY_BITS);
         let (node, entry) = match node {
-            Ok(node @ 1..) => (node, number & form.entry_mask()),
+            Ok(node @ 1..) => (node, number & ENTRY_MASK),
             _ => (0, number),
         };
         Self {
@@ -165,7 +140,7 @@ impl Cursors {
 
     /// Looks up an entry of this node.
     pub(crate) fn find(&self, entry: u64) -> Option<Position> {
-        if ![self.base, self.base & SHORT_BOOT_MASK].contains(&(entry & !COUNTER_MASK)) {
+        if entry & !COUNTER_MASK != self.base {
             return None;
         }
         let table = lock(&self.table);
@@ -243,18 +218,15 @@ mod tests {
         let cursors = cursors(5);
         let kept = [0, 1, 2].map(|number| cursors.keep(position(number)));
         for (number, cursor) in kept.into_iter().enumerate() {
-            for form in [RELEASE_0_3_FEATURES - 1, RELEASE_0_3_FEATURES].map(Form::at_features) {
-                assert_eq!(Cursor::from_number(cursor.number(form), form), cursor);
-                assert_ne!(cursor.number(form), 0);
-            }
+            assert_eq!(Cursor::from_number(cursor.number()), cursor);
+            assert_ne!(cursor.number(), 0);
             assert_eq!(cursors.find(cursor.entry), Some(position(number)));
         }
         assert_eq!(cursors.find(kept[2].entry + 1), None);
     }
 
     #[test]
-    fn a_short_cursor_fits_a_double_for_every_node_and_boot() {
-        let form = Form::at_features(RELEASE_0_3_FEATURES);
+    fn a_cursor_fits_a_double_for_every_node_and_boot() {
         // Lua's `tostring` keeps 14 digits.
         for (node, end) in [
             (1, 10_u64.pow(14)),
@@ -262,14 +234,14 @@ mod tests {
             (u16::MAX, 1 << 53),
         ] {
             let cursors = Cursors::new(NodeId::new(node), Boot::new(u64::MAX));
-            let number = cursors.keep(position(7)).number(form);
+            let number = cursors.keep(position(7)).number();
             assert!((1 << STORED_CURSOR_BITS..end).contains(&number));
-            let cursor = Cursor::from_number(number, form);
+            let cursor = Cursor::from_number(number);
             assert_eq!(cursor.node.get(), node);
             assert_eq!(cursors.find(cursor.entry), Some(position(7)));
         }
         let of_script = (1 << STORED_CURSOR_BITS) - 1;
-        let cursor = Cursor::from_number(of_script, form);
+        let cursor = Cursor::from_number(of_script);
         assert_eq!((cursor.node.get(), cursor.entry), (0, of_script));
     }
 

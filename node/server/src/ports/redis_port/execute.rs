@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_admin::lock::lock;
-use kelp_raft::Raft;
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
 use kelp_redis::{
@@ -20,8 +19,8 @@ use kelp_seams::mutant;
 use kelp_state::access::{CREDENTIAL_BYTES, Credential};
 use kelp_state::shard::Coverage;
 use kelp_state::{
-    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LogIndex, Operation, Revision,
-    StateError, StateView, VALUE_BYTES_MAX, command_bytes_max,
+    COMMAND_HEAD_BYTES_MAX, CachedRequest, CommandIdentity, LARGE_COMMAND_BYTES_MAX, LogIndex,
+    Operation, Revision, StateError, StateView,
 };
 use tokio::sync::SemaphorePermit;
 
@@ -38,6 +37,10 @@ use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::check_read;
 use crate::replica::Replica;
+
+/// The largest encoded request.
+const REQUEST_BYTES_MAX: usize =
+    LARGE_COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES;
 
 /// A view, and the rights that a user has on it.
 pub(super) struct UserView {
@@ -74,11 +77,11 @@ impl Executed {
 }
 
 impl Call {
-    /// The body of the log command, and the time that it may take, within the limit of `raft`.
-    pub(super) fn encode(&self, raft: &Raft) -> Result<(Bytes, Duration)> {
+    /// The body of the log command, and the time that it may take.
+    pub(super) fn encode(&self) -> Result<(Bytes, Duration)> {
         let body = self.request.encode();
-        if body.len() > VALUE_BYTES_MAX && body.len() > request_bytes_max(raft.features()) {
-            return Err(request_too_large(raft.features()));
+        if body.len() > REQUEST_BYTES_MAX {
+            return Err(request_too_large());
         }
         let arguments: usize = self.request.commands.iter().map(Vec::len).sum();
         let seconds = (body.len() >> 20) + arguments / 4_000;
@@ -86,8 +89,8 @@ impl Call {
     }
 
     /// Like `encode`, with the whole command.
-    pub(super) fn command(&self, raft: &Raft) -> Result<(kelp_state::Command, Duration)> {
-        let (request, time_max) = self.encode(raft)?;
+    pub(super) fn command(&self) -> Result<(kelp_state::Command, Duration)> {
+        let (request, time_max) = self.encode()?;
         let command = Operation::Redis { request }.command(self.database);
         Ok((command.numbered(self.number), time_max))
     }
@@ -202,7 +205,7 @@ impl RedisContext {
             (view, Some(permit))
         };
         let rights = rights_of(self, call.credential)?;
-        let settings = self.replica().raft.redis_settings().unwrap_or_default();
+        let settings = self.settings();
         if permit.is_none() {
             let cached = CachedRequest {
                 database: call.database,
@@ -343,14 +346,8 @@ pub(super) fn busy_with_scripts() -> Failure {
     Failure::overloaded("this node is busy with long scripts; not executed")
 }
 
-/// The largest encoded request at a feature version.
-fn request_bytes_max(features: u32) -> usize {
-    command_bytes_max(features) - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES
-}
-
-pub(super) fn request_too_large(features: u32) -> Failure {
-    let bytes_max = request_bytes_max(features);
+pub(super) fn request_too_large() -> Failure {
     Failure::new(format!(
-        "ERR the keys and values are over {bytes_max} bytes together"
+        "ERR the keys and values are over {REQUEST_BYTES_MAX} bytes together"
     ))
 }

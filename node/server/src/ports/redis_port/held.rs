@@ -56,10 +56,10 @@ pub(super) async fn wait_for_targets(context: &RedisContext, call: &Call) {
 /// Whether a blocked client's call names a held key. The client then stays blocked, so that it
 /// delays no others, and is tried again soon.
 pub(super) fn stays_blocked(context: &Arc<RedisContext>, call: &Call) -> bool {
-    let replica = context.replica();
-    let holds = &replica.proposer.holds;
+    let holds = &context.replica().proposer.holds;
     let is_held = holds.has_keys()
-        && (call.command(&replica.raft))
+        && call
+            .command()
             .is_ok_and(|(command, _)| holds.holds_key_of(&encode(&command)));
     if is_held && let Ok(timer) = Arc::clone(&context.registry().hold_timer).try_lock_owned() {
         let context = Arc::clone(context);

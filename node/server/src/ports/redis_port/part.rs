@@ -218,10 +218,8 @@ impl Part<'_> {
 
     async fn read(&self, UserView { view, rights }: UserView, command: &Command) -> Result<Bytes> {
         let (raft, call) = (&self.port.replica.raft, self.call());
-        let evicts = raft
-            .redis_settings()
-            .is_some_and(|own| own.eviction_order().is_some());
-        if evicts && !command.is(Property::NeverTouches) {
+        let eviction = raft.redis_settings().unwrap_or_default().eviction_order();
+        if eviction.is_some() && !command.is(Property::NeverTouches) {
             command
                 .keys_of(&self.query.words)
                 .into_iter()
@@ -283,7 +281,7 @@ impl Part<'_> {
 
     async fn write(&self) -> Result<Bytes> {
         let (replica, call) = (&self.port.replica, self.call());
-        let (request, time_max) = call.encode(&replica.raft)?;
+        let (request, time_max) = call.encode()?;
         let mut command = Operation::Redis { request }.command(call.database);
         command.identity = self.query.identity;
         let command = command.numbered(self.query.identity.filter(|_| self.query.is_numbered));

@@ -157,8 +157,7 @@ impl Pass {
 #[inline(never)]
 fn read_facts(context: &RedisContext, facts: &mut NodeFacts) {
     let (raft, registry) = (&context.replica().raft, context.registry());
-    facts.settings = raft.redis_settings();
-    // After the settings, so that the version is at least the one that has them.
+    facts.settings = context.settings();
     facts.admission.update(&context.port);
     facts.is_upgrade_held = context.replica().hold.0;
     facts.checks_slots = raft.slot_guard().is_active();

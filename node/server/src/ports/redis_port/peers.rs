@@ -10,7 +10,7 @@ use kelp_raft::{
     BusError, HandleError, NODE_KIND_FIRST, PeerBus, PeerClass, PeerReply, PeerRequest, SendPermit,
 };
 use kelp_redis::Reply;
-use kelp_state::{LogIndex, NodeId, REDIS_FEATURES};
+use kelp_state::{LogIndex, NodeId};
 use kelp_wire::RespVersion;
 
 use super::publish::BatchForm;
@@ -46,15 +46,24 @@ pub(super) fn other_nodes(context: &RedisContext) -> Vec<NodeId> {
     nodes.filter(|node| *node != context.node()).collect()
 }
 
-/// `None` if the node does not answer, or runs a version without this message.
+/// `None` if the node does not answer.
 pub(super) async fn call_node(context: &RedisContext, node: NodeId, body: &Reply) -> Option<Reply> {
-    call_since(context, REDIS_FEATURES, node, body).await.ok()
+    call(context, SendPermit::default(), node, body).await.ok()
 }
 
 /// Like `call_node`, for an operation that peers know from the feature version `features` on.
 pub(super) async fn call_since(
     context: &RedisContext,
     features: u32,
+    node: NodeId,
+    body: &Reply,
+) -> Result<Reply, BusError> {
+    call(context, SendPermit::for_features(features), node, body).await
+}
+
+async fn call(
+    context: &RedisContext,
+    permit: SendPermit,
     node: NodeId,
     body: &Reply,
 ) -> Result<Reply, BusError> {
@@ -65,7 +74,6 @@ pub(super) async fn call_since(
         body,
     }
     .encode();
-    let permit = SendPermit::for_features(features);
     let called = context
         .peers
         .links
@@ -149,10 +157,6 @@ impl Registry {
         match items {
             [Reply::Simple(name), Reply::Bulk(report)] if name == "used" => {
                 self.take_samples(report)
-            }
-            [Reply::Simple(name), address] if name == "port" => {
-                self.topology.note(from, address)?;
-                Some(self.topology.own_address())
             }
             [Reply::Simple(name), endpoint] if name == "endpoint" => {
                 self.topology.note(from, endpoint)?;

@@ -278,7 +278,7 @@ fn direct_place(direct: DirectCommand, facts: &Facts<'_>) -> Place {
         // The commands in flight carry their database, so SELECT need not wait for them.
         DirectCommand::Ping | DirectCommand::Select => Place::Immediate,
         // The notifications of later writes must not overtake the message.
-        DirectCommand::Publish(topic) if facts.node.settings.is_some_and(notifies) => {
+        DirectCommand::Publish(topic) if notifies(facts.node.settings) => {
             Place::Publish(topic, Turn::Between)
         }
         // A subscriber that reads after the message sees the publisher's earlier writes.

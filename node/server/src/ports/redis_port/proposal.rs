@@ -5,10 +5,10 @@ use std::time::Duration;
 use kelp_raft::ReadError;
 use kelp_seams::Monotonic;
 use kelp_state::shard::SharedTable;
-use kelp_state::{Command, CommandReply, LogIndex, REDIS_FEATURES, ReplyStatus, is_digest};
+use kelp_state::{Command, CommandReply, LogIndex, ReplyStatus, is_digest};
 
 use super::RedisContext;
-use super::answer::{apply_failure, needs_upgrade, outcome_failure};
+use super::answer::{apply_failure, outcome_failure};
 use super::execute::{Call, Executed};
 use super::held::pass_holds;
 use super::node::clients::Client;
@@ -17,7 +17,6 @@ use super::outage::{
 };
 use super::pops::{journaled, outlast};
 use super::shard::change_table;
-use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::Result;
 use crate::replica::proposer::holds::Payment;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
@@ -74,15 +73,7 @@ impl RedisContext {
         may_be_held: bool,
     ) -> Result<WriteOutcome> {
         let replica = self.replica();
-        if replica.raft.redis_settings().is_none()
-            && !replica
-                .raft
-                .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
-                .await
-        {
-            return Err(needs_upgrade(REDIS_FEATURES, false));
-        }
-        let (command, time_max) = call.command(&replica.raft)?;
+        let (command, time_max) = call.command()?;
         if let Some(table) = SharedTable::changed_in(&call.request) {
             if replica.raft.slot_guard().served().is_none() {
                 // A node that has just joined may not have applied the first split yet.

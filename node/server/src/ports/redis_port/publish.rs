@@ -15,15 +15,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_admin::lock::lock;
-use kelp_raft::BusError;
 use kelp_redis::{Event, Reply};
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::shard::PublishCount;
-use kelp_state::{Boot, NodeId, REDIS_FEATURES, RELAY_FEATURES, Revision};
+use kelp_state::{Boot, NodeId, Revision};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
-use super::peers::{call_since, other_members, other_nodes};
+use super::peers::{call_node, other_members, other_nodes};
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
 use crate::base::small_map::SmallMap;
@@ -91,7 +90,7 @@ struct EntryPart {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BatchForm {
     Plain,
-    /// For the nodes of other shards that know feature version 18.
+    /// For the nodes of other shards.
     Counted,
 }
 
@@ -253,29 +252,20 @@ async fn send(context: Arc<RedisContext>, node: NodeId, form: BatchForm) {
 }
 
 /// `None` unless it was acknowledged.
-async fn send_batch(context: &RedisContext, node: NodeId, mut form: BatchForm) -> Option<()> {
+async fn send_batch(context: &RedisContext, node: NodeId, form: BatchForm) -> Option<()> {
     let (streams, registry) = (&context.publisher.streams, context.registry());
-    loop {
-        let (first, count, batch) = lock(streams).by_node.get(&node).map(|stream| {
-            let batch = stream.batch(form, registry.boot, registry.clock.monotonic());
-            (stream.first, stream.count, batch)
-        })?;
-        let features = match form {
-            BatchForm::Plain => REDIS_FEATURES,
-            BatchForm::Counted => RELAY_FEATURES,
-        };
-        match call_since(context, features, node, &batch).await {
-            Ok(Reply::Array(receivers)) => {
-                let mut streams = lock(streams);
-                let stream = streams.by_node.get_mut(&node)?;
-                stream.acknowledge(first, &receivers);
-                stream.count.take_if(|own| Some(*own) == count);
-                return Some(());
-            }
-            Err(BusError::Outdated) if form == BatchForm::Counted => form = BatchForm::Plain,
-            _ => return None,
-        }
-    }
+    let (first, count, batch) = lock(streams).by_node.get(&node).map(|stream| {
+        let batch = stream.batch(form, registry.boot, registry.clock.monotonic());
+        (stream.first, stream.count, batch)
+    })?;
+    let Reply::Array(receivers) = call_node(context, node, &batch).await? else {
+        return None;
+    };
+    let mut streams = lock(streams);
+    let stream = streams.by_node.get_mut(&node)?;
+    stream.acknowledge(first, &receivers);
+    stream.count.take_if(|own| Some(*own) == count);
+    Some(())
 }
 
 impl Stream {

@@ -14,7 +14,7 @@ use kelp_state::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateVie
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
 
 use super::Registry;
-use super::cursors::{Form, Position};
+use super::cursors::{Cursor, Position};
 use super::execute::Call;
 use super::subscriptions::MATCH_STEPS_MAX;
 use crate::ports::connections::disk_read::ReadLimit;
@@ -57,7 +57,6 @@ pub(super) enum Read {
 #[derive(Clone)]
 pub(super) struct ScanJob {
     pub(super) registry: Arc<Registry>,
-    pub(super) cursor_form: Form,
     pub(super) filter: KeyFilter,
 }
 
@@ -122,7 +121,7 @@ impl ScanJob {
             slots: self.filter.slots.clone(),
         });
         let cursor = position.map(|position| self.registry.cursors.keep(position));
-        let cursor = cursor.map_or(0, |cursor| cursor.number(self.cursor_form));
+        let cursor = cursor.map_or(0, Cursor::number);
         encoder.array(2);
         encoder.bulk(cursor.to_string().as_bytes());
         encoder.array(keys.len());

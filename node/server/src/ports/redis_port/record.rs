@@ -141,8 +141,8 @@ fn log_deletion(login: &Login, command: &Command, key_count: usize, database: u8
 
 /// Whether the command counts as a use of its keys.
 #[inline]
-fn touches(command: &Command, settings: Option<Settings>, client: &Client) -> bool {
-    match settings.and_then(|settings| settings.eviction_order()) {
+fn touches(command: &Command, settings: Settings, client: &Client) -> bool {
+    match settings.eviction_order() {
         // The revision of a key already says when it was written.
         Some(Order::Recency) if command.has(Flag::DenyOom) => false,
         Some(Order::Recency | Order::Frequency) => {

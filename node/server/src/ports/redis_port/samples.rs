@@ -92,7 +92,7 @@ pub(super) async fn report(context: Arc<RedisContext>) {
     loop {
         raft.ticks().next(PERIOD).await;
         let counts = std::mem::take(&mut *lock(&registry.samples.0));
-        if counts.is_empty() && raft.redis_settings().unwrap_or_default().maxmemory == 0 {
+        if counts.is_empty() && context.settings().maxmemory == 0 {
             continue;
         }
         // On a follower that is behind, the uses would seem older than the writes before them.

@@ -145,7 +145,7 @@ pub(super) async fn outcome_at_owner(
         match timeout_at(end, decided).await {
             Ok(Some(Owner::Here)) => {}
             Ok(Some(Owner::Shard(owner))) => {
-                let (command, time_max) = call.command(raft)?;
+                let (command, time_max) = call.command()?;
                 let shards = &context.replica().shards;
                 let outcome = shards
                     .execute_in(owner, call.credential, &command, time_max)

@@ -9,13 +9,12 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kelp_admin::lock::lock;
-use kelp_raft::BusError;
 use kelp_redis::Reply;
-use kelp_state::{GroupId, NodeId, RELAY_FEATURES};
+use kelp_state::{GroupId, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::peers::call_since;
+use super::peers::call_node;
 use super::publish::count::{decode_count, encode_count};
 use super::{RedisContext, Registry};
 use crate::base::small_map::SmallMap;
@@ -61,13 +60,12 @@ impl Health {
 
     fn own(context: &RedisContext, is_leaderless: bool) -> Self {
         let raft = &context.replica().raft;
-        let is_full = raft.redis_settings().is_some_and(|own| own.is_full);
         if is_leaderless
             || context.replica().is_stuck()
             || raft.shard_state().is_none_or(|own| own.is_rejoining)
         {
             Self::Down
-        } else if is_full || context.port.disk_space.refusal().is_some() {
+        } else if context.settings().is_full || context.port.disk_space.refusal().is_some() {
             Self::OutOfMemory
         } else {
             Self::Ok
@@ -91,10 +89,7 @@ pub(super) async fn follow(context: Arc<RedisContext>) {
     let (mut states, mut tasks) = (raft.shard_watch(), JoinSet::new());
     let mut followed = vec![context.peers.group];
     loop {
-        // A node that announces an older version gets no counts with its messages.
-        if let Some(state) = raft.shard_state()
-            && raft.known_features().newest >= RELAY_FEATURES
-        {
+        if let Some(state) = raft.shard_state() {
             for shard in state.map.shards.keys() {
                 if !followed.contains(shard) {
                     followed.push(*shard);
@@ -160,10 +155,8 @@ async fn ask(context: &RedisContext, node: NodeId) -> Option<(NodeId, Health)> {
         context.registry(),
         Reply::Array(vec![Reply::simple("shard")]),
     );
-    match call_since(context, RELAY_FEATURES, node, &body).await {
-        // Of an older node it is only known that it runs.
-        Err(BusError::Outdated) => Some((node, Health::Ok)),
-        Ok(Reply::Array(ref items)) if let [Reply::Integer(health), count] = &items[..] => {
+    match call_node(context, node, &body).await? {
+        Reply::Array(ref items) if let [Reply::Integer(health), count] = &items[..] => {
             if let Some(count) = decode_count(count).ok()? {
                 lock(&registry.received).gaps.compare(registry, count);
             }

@@ -14,7 +14,7 @@ use kelp_redis::command::{Command, Staging};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::rdb::{PAYLOAD_TOO_LARGE, split_payload};
 use kelp_redis::{Reply, Request, is_short_store};
-use kelp_state::{COSTS_FEATURES, PARTS_FEATURES, ReplyStatus};
+use kelp_state::ReplyStatus;
 use kelp_wire::{RespLimits, Status};
 
 use super::RedisContext;
@@ -137,7 +137,7 @@ pub(super) async fn stage(context: &RedisContext, call: &Call) -> Result<Option<
     loop {
         let has_time = replica.clock.monotonic() < until;
         // Before each step, because a change of the leader ends it.
-        if has_time && replica.raft.features() >= COSTS_FEATURES {
+        if has_time {
             hold.keys(
                 sources.clone(),
                 restart_count >= RESTARTS_WITH_SCRIPTS,
@@ -164,9 +164,7 @@ async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
         Some(Staging::Payload) => Ok(true),
         Some(Staging::Transfer) => {
             // In one entry, RENAME needs neither holds nor space.
-            let is_full =
-                call.request.is_disk_full || raft.redis_settings().is_some_and(|own| own.is_full);
-            if is_full || raft.features() < COSTS_FEATURES {
+            if call.request.is_disk_full || context.settings().is_full {
                 return Ok(false);
             }
             let (view, own) = (raft.state().view(), Arc::clone(call));
@@ -206,9 +204,6 @@ async fn is_long(context: &RedisContext, call: &Arc<Call>) -> Result<bool> {
 
 /// Sends the payload in parts. An empty one ends them.
 async fn restore(context: &RedisContext, call: &Call, mut step: Call) -> Result<Option<Executed>> {
-    if context.replica().raft.features() < PARTS_FEATURES {
-        return Ok(None);
-    }
     // It limits the memory of the parts.
     let _permit = context.registry().restoring.lock().await;
     // A hold may have begun while earlier payloads were restored.

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_redis::table::{Flag, Handler};
-use kelp_redis::{DATABASE_COUNT, Error, PARTS_FEATURES, Request, restore_step};
+use kelp_redis::{DATABASE_COUNT, Error, Request, restore_step};
 use kelp_state::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
@@ -72,10 +72,8 @@ impl Session {
             );
         }
         let calls = || specs.iter().zip(&request.commands);
-        let missing = calls().filter_map(|(spec, words)| admission.missing_features(spec, words));
-        let is_early_step = admission.features < PARTS_FEATURES
-            && specs.iter().any(|spec| spec.has(Flag::Internal));
-        if let Some(needed) = missing.max().max(is_early_step.then_some(PARTS_FEATURES)) {
+        let awaited = calls().filter_map(|(spec, words)| admission.awaited_version(spec, words));
+        if let Some(needed) = awaited.max() {
             let text = format!(
                 "Redis writes need feature version {needed}, which starts once all members \
                  are upgraded and reachable"

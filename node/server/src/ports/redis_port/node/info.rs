@@ -202,7 +202,7 @@ fn clients(context: &RedisContext) -> Vec<String> {
 
 fn memory(context: &RedisContext) -> Vec<String> {
     let [_, clients, data] = memory_use(context);
-    let settings = context.replica().raft.redis_settings().unwrap_or_default();
+    let settings = context.settings();
     let measured = context.registry().usage.live_bytes.load(Ordering::Relaxed);
     let mut lines = lines!(
         // It is never 0 on Redis, so monitors divide by it.

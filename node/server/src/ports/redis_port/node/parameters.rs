@@ -17,7 +17,7 @@ use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::{memory_value, refusal};
 use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
-use kelp_state::value_bytes_max;
+use kelp_state::LARGE_VALUE_BYTES_MAX;
 use kelp_wire::RespVersion;
 
 use super::acl::{authorize, set_user};
@@ -313,10 +313,7 @@ fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
             context.port.slots.client_count_max().to_string(),
         ),
         ("port", context.address.port().to_string()),
-        (
-            "proto-max-bulk-len",
-            value_bytes_max(raft.features()).to_string(),
-        ),
+        ("proto-max-bulk-len", LARGE_VALUE_BYTES_MAX.to_string()),
     ];
     let numbers = NUMBERS
         .iter()
@@ -325,7 +322,7 @@ fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
     let named = numbers
         .chain(own)
         .chain(fixed.map(|(name, value)| (name, value.to_owned())))
-        .chain(raft.redis_settings().unwrap_or_default().parameters());
+        .chain(context.settings().parameters());
     let tuning = lock(&context.parameters.tuning).clone();
     let old_names = tuning
         .clone()

@@ -22,13 +22,13 @@ use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 use kelp_state::shard::FIRST_SHARD;
-use kelp_state::{GroupId, NodeId, OPERATION_FEATURES, RELAY_FEATURES};
+use kelp_state::{GroupId, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::ports::redis_port::node::clients::Client;
-use crate::ports::redis_port::peers::call_since;
+use crate::ports::redis_port::peers::call_node;
 use crate::ports::redis_port::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
 use crate::ports::redis_port::{Endpoint, RedisContext, shard_health};
 use crate::replica::leadership::LeaderLocation;
@@ -190,25 +190,16 @@ fn lowest_live_shard(context: &RedisContext) -> (GroupId, Vec<NodeId>) {
 
 async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
     let view = &context.registry().sentinel.view;
-    let (report, shard) = {
-        let view = lock(view);
-        (view.report(), view.shard())
-    };
-    // An older node would keep the choice of another shard after shard 0 is back.
-    let features = if shard == FIRST_SHARD {
-        OPERATION_FEATURES
-    } else {
-        RELAY_FEATURES
-    };
+    let report = lock(view).report();
     let body = Reply::Array(vec![Reply::simple("sentinel"), report.encode()]);
     let asked = context.port.clock.monotonic();
-    let answer = call_since(&context, features, node, &body);
+    let answer = call_node(&context, node, &body);
     let (answer, port) = join(answer, ask_for_port(&context, node)).await;
     let now = context.port.clock.monotonic();
     if let Some(port) = port {
         lock(view).hear_sentinel_port(node, Endpoint::from_reply(&port).ok().flatten());
     }
-    match answer.ok().and_then(|answer| Report::decode(&answer)) {
+    match answer.and_then(|answer| Report::decode(&answer)) {
         Some(report) => lock(view).hear_answer(node, report, asked, now),
         None => lock(view).miss(node, now),
     }
@@ -217,14 +208,12 @@ async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
 
 /// Asks a peer for its Sentinel port, if this node has one on which to list it.
 ///
-/// This is no part of the report, because release 0.3.0 refuses a longer one. It answers this
-/// question with an error, which counts as no port.
+/// This is no part of the report, because release 0.4.0 refuses a longer one.
 async fn ask_for_port(context: &RedisContext, node: NodeId) -> Option<Reply> {
     context.registry().sentinel.port.get()?;
     let command = Reply::bulks(["sentinel", "sentinels", "any"].map(Into::into));
     let body = Reply::Array(vec![Reply::simple("ask"), Reply::Integer(0), command]);
-    let answer = call_since(context, OPERATION_FEATURES, node, &body).await;
-    answer.ok()
+    call_node(context, node, &body).await
 }
 
 /// Keeps this node's report current, and acts on a change of the chosen node.

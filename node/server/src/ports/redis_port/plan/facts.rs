@@ -31,8 +31,7 @@ pub(crate) struct NodeFacts {
     pub(crate) admission: Admission,
     /// Whether the feature version waits for `kelp upgrade finish`.
     pub(crate) is_upgrade_held: bool,
-    /// `None` while the feature version has no Redis requests.
-    pub(crate) settings: Option<Settings>,
+    pub(crate) settings: Settings,
     /// Whether the slot rule is enforced or under a check.
     pub(crate) checks_slots: bool,
     /// `None` if there is no other shard.

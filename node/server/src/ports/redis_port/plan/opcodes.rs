@@ -1,4 +1,4 @@
-//! The string and key commands that have opcodes of their own, which every feature version knows.
+//! The string and key commands that have opcodes of their own.
 //!
 //! `kelp_redis::opcode` reads their arguments. This module makes the log operations of them.
 
@@ -8,8 +8,7 @@ use kelp_redis::opcode::{KeyOpcode, KeyWrite, Ttl};
 use kelp_redis::route::Opcode;
 use kelp_state::access::check_operation;
 use kelp_state::{
-    COMMAND_BYTES_MAX, ConditionRef, Expiry, KEY_BYTES_MAX, OperationRef, StampMillis,
-    VALUE_BYTES_MAX, value_bytes_max,
+    ConditionRef, Expiry, KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, OperationRef, StampMillis,
 };
 use kelp_wire::RespArguments;
 
@@ -29,7 +28,6 @@ const BATCH_KEYS_MAX: usize = u16::MAX as usize;
 #[inline]
 pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<'_>) -> Place {
     const REQUEST: Place = Place::Log(Form::Request);
-    let settings = &facts.node.settings;
     let allows = |action| {
         facts
             .rights
@@ -43,35 +41,19 @@ pub(super) fn place_of(opcode: Opcode, arguments: &Arguments<'_>, facts: &Facts<
     match opcode {
         Opcode::Get => Place::View(Reading::Get),
         // Only a request reports one revision for all that it has changed.
-        _ if facts.tracking.is_no_loop() && settings.is_some() => REQUEST,
+        _ if facts.tracking.is_no_loop() => REQUEST,
         _ if facts.is_numbered && needs_kept_reply(opcode, arguments) => REQUEST,
         // No such key exists, which is an error only for the opcode.
-        Opcode::Delete | Opcode::Unlink
-            if settings.is_some() && !arguments.sent.from(1).all(is_valid_key) =>
-        {
-            REQUEST
-        }
+        Opcode::Delete | Opcode::Unlink if !arguments.sent.from(1).all(is_valid_key) => REQUEST,
         Opcode::Delete | Opcode::Unlink if !allows(Action::Delete) => REQUEST,
         Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 1 + BATCH_KEYS_MAX => REQUEST,
         Opcode::Delete | Opcode::Unlink if arguments.sent.len() > 2 => Place::Log(Form::Deletes),
         Opcode::Delete | Opcode::Unlink => Place::Log(Form::Operation(opcode)),
-        Opcode::MultiSet | Opcode::Key(_)
-            if settings.is_some_and(|settings| settings != Settings::default()) =>
-        {
-            REQUEST
-        }
-        // A Redis request waits for the first raise of a new cluster.
-        Opcode::MultiSet | Opcode::Key(_)
-            if settings.is_none() && needs_large_sizes(arguments.sent.from(1)) =>
-        {
-            REQUEST
-        }
+        Opcode::MultiSet | Opcode::Key(_) if facts.node.settings != Settings::default() => REQUEST,
         Opcode::MultiSet if arguments.sent.len().is_multiple_of(2) || !allows(Action::Set) => {
             REQUEST
         }
         Opcode::MultiSet => Place::Log(Form::Puts),
-        // These use their opcodes only while the feature version has no Redis requests.
-        Opcode::Key(KeyOpcode::Expire(_) | KeyOpcode::Persist) if settings.is_some() => REQUEST,
         Opcode::Key(_) => match operation_of(opcode, arguments) {
             Some((_, operation)) if may_log(operation) => Place::Log(Form::Operation(opcode)),
             _ => REQUEST,
@@ -144,11 +126,7 @@ fn single_operation<'a>(
                 OperationRef::Increment { key, delta, expiry },
             )
         }
-        KeyWrite::Expire(ttl) => {
-            let expiry = expiry_of(ttl);
-            (Answer::OneOrZero, OperationRef::Expire { key, expiry })
-        }
-        KeyWrite::Delete => (Answer::Deleted { keys: 1 }, OperationRef::Delete { key }),
+        KeyWrite::Expire(_) | KeyWrite::Delete => return None,
     })
 }
 
@@ -163,15 +141,13 @@ fn expiry_of(ttl: Ttl) -> Expiry {
 
 /// The error for a key or value of an invalid size.
 #[inline]
-pub(crate) fn size_failure(operation: &OperationRef<'_>, features: u32) -> Option<Failure> {
+pub(crate) fn size_failure(operation: &OperationRef<'_>) -> Option<Failure> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
             (key, value.len())
         }
         OperationRef::CompareAndSwap { key, value, .. } => (key, value.map_or(0, <[u8]>::len)),
-        OperationRef::Delete { key }
-        | OperationRef::Increment { key, .. }
-        | OperationRef::Expire { key, .. } => (key, 0),
+        OperationRef::Delete { key } | OperationRef::Increment { key, .. } => (key, 0),
         _ => return None,
     };
     if !is_valid_key(key) {
@@ -179,21 +155,11 @@ pub(crate) fn size_failure(operation: &OperationRef<'_>, features: u32) -> Optio
             "ERR a key has 1 to {KEY_BYTES_MAX} bytes"
         )));
     }
-    (value_bytes > VALUE_BYTES_MAX && value_bytes > value_bytes_max(features))
-        .then(|| value_too_large(features))
+    (value_bytes > LARGE_VALUE_BYTES_MAX).then(value_too_large)
 }
 
 fn is_valid_key(key: &[u8]) -> bool {
     (1..=KEY_BYTES_MAX).contains(&key.len())
-}
-
-/// Whether a write with these arguments is over the limits below feature version 12.
-pub(crate) fn needs_large_sizes<'a>(mut arguments: impl Iterator<Item = &'a [u8]>) -> bool {
-    let mut sum = 0;
-    arguments.any(|argument| {
-        sum += argument.len();
-        argument.len() > VALUE_BYTES_MAX || sum > COMMAND_BYTES_MAX
-    })
 }
 
 #[cfg(test)]
@@ -201,20 +167,10 @@ mod tests {
     use super::*;
 
     #[test]
-
     fn writes_over_the_limits_are_refused_before_proposal() {
         let key = vec![b'k'; KEY_BYTES_MAX + 1];
-        let value = vec![b'v'; VALUE_BYTES_MAX + 1];
-        let put = |key, value| {
-            size_failure(
-                &OperationRef::put(key, value),
-                kelp_state::SIZES_FEATURES - 1,
-            )
-        };
-        assert_eq!(
-            size_failure(&OperationRef::put(b"k", &value), kelp_state::SIZES_FEATURES),
-            None
-        );
+        let value = vec![b'v'; LARGE_VALUE_BYTES_MAX + 1];
+        let put = |key, value| size_failure(&OperationRef::put(key, value));
         assert_eq!(put(&key[1..], &value[1..]), None);
         assert!(put(&key, b"").is_some());
         assert!(put(b"", b"").is_some());

@@ -9,7 +9,7 @@ use kelp_redis::route::{
 };
 use kelp_redis::shard::Violation;
 use kelp_redis::table::Flag;
-use kelp_state::{MIGRATION_FEATURES, OperationRef, REDIS_FEATURES};
+use kelp_state::OperationRef;
 use kelp_wire::Status;
 
 use super::facts::{Facts, NodeFacts};
@@ -17,7 +17,7 @@ use super::opcodes::{operation_of, size_failure};
 use super::{Form, Place, Plan, Reading};
 use crate::ports::admission::Admission;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::answer::needs_upgrade;
+use crate::ports::redis_port::answer::upgrade_failure;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::listener::ServerKind;
 use crate::ports::redis_port::node::sentinel::event_refusal;
@@ -88,7 +88,7 @@ pub(super) fn check(
         _ => None,
     };
     if let Some(operation) = operation
-        && let Some(failure) = size_failure(operation, admission.features)
+        && let Some(failure) = size_failure(operation)
     {
         return Err(failure);
     }
@@ -105,9 +105,7 @@ pub(super) fn check(
     if facts.kind != ServerKind::Standalone || matches!(command.route, Route::Direct(_)) {
         check_port(command, arguments, facts.kind)?;
     }
-    // A new cluster starts below all these versions. Its commands wait for the first raise.
-    if (REDIS_FEATURES..MIGRATION_FEATURES).contains(&admission.features) && plan.is_for_own_shard()
-    {
+    if admission.is_upgrading() && plan.is_for_own_shard() {
         check_features(command, arguments, plan.place, facts.node)?;
     }
     Ok(())
@@ -115,7 +113,7 @@ pub(super) fn check(
 
 /// Apply refuses other commands beyond `maxmemory`. As in Redis, a queued one fails its transaction.
 pub(super) fn check_memory(command: &Command, node: &NodeFacts) -> Result<()> {
-    if command.has(Flag::DenyOom) && node.settings.is_some_and(|settings| settings.is_full) {
+    if command.has(Flag::DenyOom) && node.settings.is_full {
         return Err(kelp_redis::Error::out_of_memory().into());
     }
     Ok(())
@@ -165,16 +163,16 @@ fn check_features(
     place: Place,
     node: &NodeFacts,
 ) -> Result<()> {
-    // Every version knows the opcodes.
+    // No call with an opcode is new, so its arguments need no copy.
     if matches!(
         place,
         Place::View(Reading::Get) | Place::Log(Form::Operation(..) | Form::Puts | Form::Deletes)
     ) {
         return Ok(());
     }
-    let needed = node.admission.missing_features(command, arguments.words());
+    let needed = node.admission.awaited_version(command, arguments.words());
     needed.map_or(Ok(()), |needed| {
-        Err(needs_upgrade(needed, node.is_upgrade_held))
+        Err(upgrade_failure(needed, node.is_upgrade_held))
     })
 }
 

@@ -17,10 +17,7 @@ struct Case {
 
 impl Case {
     fn new() -> Self {
-        let mut node = NodeFacts {
-            settings: Some(Settings::default()),
-            ..NodeFacts::default()
-        };
+        let mut node = NodeFacts::default();
         node.admission.features = KNOWN_FEATURES.newest;
         Self {
             node,
@@ -128,12 +125,9 @@ fn the_ordinary_port_relays_what_the_cluster_mode_port_redirects() {
 #[test]
 fn the_disk_and_the_version_of_this_shard_do_not_stop_a_relay() {
     let mut case = Case::sharded();
-    case.node.admission.features = 9;
-    case.check(
-        "kelp.get b",
-        "TRYAGAIN this command needs feature version 13",
-    );
-    case.check("kelp.get a", "Shard");
+    case.node.admission.features = 21;
+    case.check("increx b", "TRYAGAIN this command needs feature version 23");
+    case.check("increx a", "Shard");
     case.node.admission.full_disk = Some("no space".into());
     case.check("set b v", "OOM no space");
     case.check("del b", "Log");

@@ -213,7 +213,7 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
 
 /// Pushes under a number. `None` if this shard has the key, or the other one takes no numbers.
 async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> Option<Result<()>> {
-    let (command, _) = call.command(&context.replica().raft).ok()?;
+    let (command, _) = call.command().ok()?;
     let pushed = async {
         loop {
             match execute_once(

@@ -8,13 +8,13 @@ use kelp_raft::Role;
 use kelp_redis::Reply;
 use kelp_seams::mutant;
 use kelp_state::shard::PublishCount;
-use kelp_state::{GroupId, RELAY_FEATURES, Revision, StateView};
+use kelp_state::{GroupId, Revision, StateView};
 use tokio::time::{sleep, timeout};
 
 use super::{RETRY_PAUSE, peer_streams};
 use crate::ports::redis_port::RedisContext;
 
-/// How often a leader checks for a new map or feature version. It sees a new term at once.
+/// How often a leader checks for a new map. It sees a new term at once.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Keeps the applied count known, and sends it when this node begins to lead or the nodes change.
@@ -35,7 +35,6 @@ pub(crate) async fn announce_counts(context: Arc<RedisContext>) {
         if status.role == Role::Leader
             && announced != now
             && !mutant!("leader_sends_no_count")
-            && raft.features() >= RELAY_FEATURES
             && let Ok(view) = context.view().await
             && let Some(count) = load(&context, view).await
         {

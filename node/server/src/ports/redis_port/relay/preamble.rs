@@ -50,8 +50,7 @@ impl Preamble {
             database: first.database,
             version: first.request.version,
             is_transaction: first.request.is_transaction,
-            // An older node opens a transaction only if no other flag is set.
-            is_no_touch: is_no_touch && (number.is_some() || !first.request.is_transaction),
+            is_no_touch,
             wants_revisions: false,
             number,
             waited,

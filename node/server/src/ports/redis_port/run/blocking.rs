@@ -18,7 +18,7 @@ use bytes::Bytes;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Pop, Route, ServerCommand};
 use kelp_redis::table::{Flag, Keys};
-use kelp_state::{CommandReply, RELEASE_0_3_FEATURES, ReplyStatus};
+use kelp_state::{CommandReply, ReplyStatus};
 use tokio::sync::oneshot;
 
 use super::log::Log;
@@ -79,14 +79,11 @@ impl Blocking {
             // Alone, it looks first: a worker whose queue is empty writes nothing to the log.
             parts.lane.is_writing() || parts.order.is_copy_next()
         };
-        // From this version on, apply keeps the order of the commands that it defers.
-        let is_upgraded = parts.facts().admission.features >= RELEASE_0_3_FEATURES;
         let may_try = is_pipelined
             && command.has(Flag::Write)
             && mark.bytes <= GROUPED_BYTES_MAX
             && parts.connection.input == Input::Open
-            && !parts.replies.slots.is_silent(mark.slot)
-            && is_upgraded;
+            && !parts.replies.slots.is_silent(mark.slot);
         let queues = &parts.context.registry().waiting;
         // Clients that wait already come first.
         let keys = may_try

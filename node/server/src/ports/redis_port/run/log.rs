@@ -20,9 +20,8 @@ use kelp_state::{OperationRef, ReplyStatus, is_digest};
 
 use super::incoming::Incoming;
 use super::parts::Parts;
-use super::pops::{Pops, is_pop, pop_alone};
+use super::pops::{Pops, is_pop};
 use super::staged::GROWN;
-use super::task::{propose_alone, try_on_view};
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::Failure;
@@ -32,7 +31,7 @@ use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::Form;
-use crate::ports::redis_port::plan::opcodes::{needs_large_sizes, operation_of};
+use crate::ports::redis_port::plan::opcodes::operation_of;
 use crate::ports::redis_port::pops::SentPop;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::state::{Supplies, Supply};
@@ -83,14 +82,6 @@ impl Log {
 
     /// Sends a request to the log, pipelined with the connection's other commands.
     pub(crate) fn propose(&mut self, parts: &mut Parts, mut mark: Mark, call: Arc<Call>) {
-        if parts.facts().settings.is_none() {
-            let arguments = call.request.commands.iter().flatten();
-            if needs_large_sizes(arguments.map(|argument| &argument[..])) {
-                // A trial would refuse it. The proposal waits for the first raise of a new cluster.
-                return propose_alone(parts, mark, call);
-            }
-            return try_on_view(parts, mark, call);
-        }
         if self.has_waiting_message(parts) && may_publish(&call) {
             // Its messages would overtake that one.
             return parts.in_turn(mark, Turn::Alone, move |parts| {
@@ -162,8 +153,7 @@ impl Log {
             enqueue(parts, mark, call.database, &[operation], footprint);
             self.encoded = request;
         } else {
-            let encoded = call.encode(&parts.lane.replica().raft);
-            let encoded = encoded.map_err(|error| parts.refuse(mark, error));
+            let encoded = call.encode().map_err(|error| parts.refuse(mark, error));
             let (request, time_max) = encoded.ok()?;
             parts.replies.clock.allow(time_max);
             let operation = OperationRef::Redis { request: &request };
@@ -211,8 +201,7 @@ impl Log {
         let is_direct = mark.bytes <= GROUPED_BYTES_MAX
             && (wait != Wait::Pop || parts.connection.numbers.is_none())
             && !(incoming.command.is(Property::WrapsCommand) && self.has_waiting_message(parts));
-        let facts = parts.facts();
-        let Some(settings) = facts.settings.filter(|_| is_direct) else {
+        if !is_direct {
             let call = parts
                 .connection
                 .single_call(incoming.arguments.take_words());
@@ -220,8 +209,8 @@ impl Log {
                 Wait::Pop => self.pop(parts, mark, call),
                 _ => self.propose(parts, mark, call),
             };
-        };
-        let is_disk_full = facts.admission.full_disk.is_some();
+        }
+        let is_disk_full = parts.facts().admission.full_disk.is_some();
         let (command, sent, database) = (
             incoming.command,
             incoming.arguments.sent,
@@ -257,7 +246,7 @@ impl Log {
         self.offers
             .note_sent(&parts.context, database, command, sent);
         if self.supplies.is_on() {
-            let supply = Supply::of(command, sent).filter(|_| !settings.is_full);
+            let supply = Supply::of(command, sent).filter(|_| !parts.facts().settings.is_full);
             self.supplies
                 .note_write(parts.lane.open_group(), footprint, supply);
         }
@@ -265,9 +254,6 @@ impl Log {
 
     /// Like [`Log::propose`], for a pop that does not block.
     fn pop(&mut self, parts: &mut Parts, mut mark: Mark, call: Arc<Call>) {
-        if parts.facts().settings.is_none() {
-            return pop_alone(parts, mark, call);
-        }
         mark.wait = Wait::Pop;
         if let Some(footprint) = self.enqueue_call(parts, mark, &call) {
             self.supplies.forget(footprint);

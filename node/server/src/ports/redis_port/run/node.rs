@@ -379,10 +379,10 @@ pub(super) fn once_caught_up(
 /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
 /// connection is closed after the error, because it may already have received messages.
 fn once_counted(parts: &Parts, replies: BytesMut) -> BoxFuture<'static, Result<BytesMut>> {
-    let logged = (!parts.connection.is_sentinel()).then(|| parts.context.subscriptions_logged());
-    let Some(logged) = logged.flatten() else {
+    if parts.connection.is_sentinel() {
         return std::future::ready(Ok(replies)).boxed();
-    };
+    }
+    let logged = parts.context.registry().subscriber_counts.logged();
     let client = Arc::clone(&parts.connection.client);
     let context = Arc::clone(&parts.context);
     async move {

@@ -94,7 +94,7 @@ impl Parts {
             wait: Wait::Read,
             started: self.now(),
             bytes,
-            held_bytes: memory_of(&self.context, command, arguments, bytes),
+            held_bytes: memory_of(arguments, bytes),
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
             is_major: false,
             is_relayed: false,
@@ -119,11 +119,6 @@ impl Parts {
     #[inline]
     pub(crate) fn facts(&mut self) -> &NodeFacts {
         self.pass.facts(&self.context)
-    }
-
-    /// The feature version of the cluster, which decides the limits.
-    pub(crate) fn features(&self) -> u32 {
-        self.lane.replica().raft.features()
     }
 
     /// The deadline of the writes of this pass.

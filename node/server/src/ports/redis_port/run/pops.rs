@@ -158,8 +158,8 @@ pub(crate) fn deliver(
     parts.answer_shared(mark, reply);
 }
 
-/// Runs a pop outside the lane, where it can wait for a feature version or be sent again.
-pub(crate) fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+/// Runs a pop outside the lane, where it can be sent again.
+fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let (context, client) = (
         Arc::clone(&parts.context),
         Arc::clone(&parts.connection.client),

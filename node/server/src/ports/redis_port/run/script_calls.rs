@@ -42,7 +42,8 @@ impl Observers {
     /// Makes `call` report its calls. `None` if it cannot.
     pub(super) fn ask(self, parts: &mut Parts, call: &mut Arc<Call>) -> Option<Self> {
         // A relaying node may fetch the stored reply, and would pass it on as it is.
-        if parts.connection.hops > 0 || parts.features() < MIGRATION_FEATURES {
+        if parts.connection.hops > 0 || parts.context.replica().raft.features() < MIGRATION_FEATURES
+        {
             self.note_unknown(parts);
             return None;
         }

@@ -54,13 +54,13 @@ pub(super) fn start(
 }
 
 /// Sends a request to the log. Later commands wait for the reply.
-pub(crate) fn propose_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+pub(super) fn propose_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let context = Arc::clone(&parts.context);
     let work = async move { context.propose(&call).await };
     parts.reply_alone(mark, work, Parts::executed);
 }
 
-pub(crate) fn try_on_view(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
+pub(super) fn try_on_view(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let context = Arc::clone(&parts.context);
     let work = async move { context.execute(&call).await };
     parts.reply_alone(mark, work, Parts::executed);

@@ -11,7 +11,7 @@ use kelp_redis::route::{DirectCommand, NodeCommand, Route, TransactionCommand};
 use kelp_redis::shard::check_transaction;
 use kelp_redis::table::Flag;
 use kelp_redis::{Reply, Request};
-use kelp_state::command_bytes_max;
+use kelp_state::LARGE_COMMAND_BYTES_MAX;
 use kelp_state::shard::Target;
 
 use super::log::hand_to_log;
@@ -288,8 +288,8 @@ fn transaction_call(parts: &Parts, queue: &[Queued], watched: Option<&WatchedKey
 /// The error for a write that makes the open transaction too long for the log.
 fn long_transaction_error(parts: &Parts, next: &Queued) -> Option<Failure> {
     let queued = parts.connection.transaction.queued().iter().chain([next]);
-    let is_over = || argument_bytes(queued) > command_bytes_max(parts.features());
-    (next.command.may_write() && is_over()).then(|| request_too_large(parts.features()))
+    let is_over = || argument_bytes(queued) > LARGE_COMMAND_BYTES_MAX;
+    (next.command.may_write() && is_over()).then(request_too_large)
 }
 
 /// Counts the commands of a long transaction towards the memory of its EXEC.

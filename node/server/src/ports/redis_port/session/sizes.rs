@@ -4,7 +4,6 @@
 //! RESTORE has limits of its own, because it must take each reply of DUMP.
 
 use kelp_redis::command::{Command, Staging};
-use kelp_state::PARTS_FEATURES;
 use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
 use super::UNAUTHENTICATED_BYTES_MAX;
@@ -71,7 +70,7 @@ pub(crate) fn begin_oversized(
         }
     }
     let failure = match step {
-        Err(RespError::BulkLength) if is_restore(input) && parts.features() >= PARTS_FEATURES => {
+        Err(RespError::BulkLength) if is_restore(input) => {
             let bytes_max = parts.context.port.budget.plan().restore_bytes_max();
             let limits = RespLimits {
                 argument_count_max: RESTORE_ARGUMENT_COUNT_MAX,
@@ -90,7 +89,7 @@ pub(crate) fn begin_oversized(
                 )),
             }
         }
-        Err(RespError::BulkLength) => value_too_large(parts.features()),
+        Err(RespError::BulkLength) => value_too_large(),
         Err(RespError::ArgumentCount) => {
             let count_max = RespLimits::LARGE.argument_count_max;
             Failure::new(format!("ERR a command has at most {count_max} arguments"))

@@ -14,7 +14,7 @@ use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::shard::Served;
 use kelp_seams::mutant;
-use kelp_state::{EXACT_FEATURES, NodeId, OPERATION_FEATURES};
+use kelp_state::{EXACT_FEATURES, NodeId};
 
 use super::division::{self, Division};
 use crate::base::small_map::SmallMap;
@@ -76,15 +76,6 @@ impl Topology {
 
     pub(crate) fn own_endpoint(&self) -> Reply {
         Endpoint::to_reply(self.own.get().map(|(_, endpoint)| endpoint))
-    }
-
-    /// For a peer of release 0.2.0, which reads no host names.
-    pub(crate) fn own_address(&self) -> Reply {
-        Reply::optional(
-            self.own
-                .get()
-                .map(|(address, _)| address.to_string().into()),
-        )
     }
 }
 
@@ -162,7 +153,9 @@ async fn ask_for_port(context: &RedisContext, node: NodeId) {
     let noted = match call_since(context, EXACT_FEATURES, node, &body).await {
         Ok(Reply::Array(report)) => topology.note_report(node, &report),
         Err(BusError::Outdated) => {
-            let endpoint = ask_older_node(context, node).await;
+            // A node of release 0.4.0 reports no division.
+            let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
+            let endpoint = call_node(context, node, &body).await;
             endpoint.and_then(|endpoint| topology.note(node, &endpoint))
         }
         _ => None,
@@ -171,19 +164,6 @@ async fn ask_for_port(context: &RedisContext, node: NodeId) {
         let mut peers = lock(&topology.peers);
         let (_, failures) = peers.get_or_default(node);
         *failures = failures.saturating_add(1);
-    }
-}
-
-/// The endpoint of a node that reports no division.
-async fn ask_older_node(context: &RedisContext, node: NodeId) -> Option<Reply> {
-    let topology = &context.registry().topology;
-    let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
-    match call_since(context, OPERATION_FEATURES, node, &body).await {
-        Err(BusError::Outdated) => {
-            let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
-            call_node(context, node, &body).await
-        }
-        answer => answer.ok(),
     }
 }
 

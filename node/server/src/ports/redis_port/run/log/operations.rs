@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use kelp_state::access::CREDENTIAL_BYTES;
 use kelp_state::{
-    Batch, BatchBuilder, COMMAND_HEAD_BYTES_MAX, Expiry, OperationRef, VALUE_BYTES_MAX,
-    command_bytes_max,
+    Batch, BatchBuilder, COMMAND_HEAD_BYTES_MAX, Expiry, LARGE_COMMAND_BYTES_MAX, OperationRef,
 };
 use kelp_wire::RespArguments;
 
@@ -26,7 +25,7 @@ impl Log {
         let mut pairs = arguments.from(1);
         while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
             let put = OperationRef::put(key, value);
-            if let Some(failure) = size_failure(&put, parts.facts().admission.features) {
+            if let Some(failure) = size_failure(&put) {
                 return parts.refuse(mark, failure);
             }
             if batch.put(key, value, Expiry::Never).is_err() {
@@ -46,9 +45,9 @@ impl Log {
         mark: Mark,
         arguments: RespArguments<'_>,
     ) {
-        let (mut batch, features) = (BatchBuilder::new(), parts.facts().admission.features);
+        let mut batch = BatchBuilder::new();
         for key in arguments.from(1) {
-            if let Some(failure) = size_failure(&OperationRef::Delete { key }, features) {
+            if let Some(failure) = size_failure(&OperationRef::Delete { key }) {
                 return parts.refuse(mark, failure);
             }
             batch.delete(key).expect("the plan has counted the keys");
@@ -94,8 +93,8 @@ impl Log {
             .iter()
             .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes() + CREDENTIAL_BYTES);
         let bytes: usize = bytes.sum();
-        if bytes > VALUE_BYTES_MAX && bytes > command_bytes_max(parts.features()) {
-            return parts.refuse(mark, request_too_large(parts.features()));
+        if bytes > LARGE_COMMAND_BYTES_MAX {
+            return parts.refuse(mark, request_too_large());
         }
         mark.wait = Wait::Write(answer);
         self.submit(parts, mark, &batches);

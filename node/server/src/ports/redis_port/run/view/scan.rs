@@ -11,7 +11,7 @@ use kelp_wire::RespEncoder;
 use super::read;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::cursors::{self, Cursor, Form};
+use crate::ports::redis_port::cursors::{self, Cursor};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::clients::Client;
 use crate::ports::redis_port::node::cluster::division::{OUTDATED, agreed, listed_slots};
@@ -36,7 +36,7 @@ pub(crate) fn scan(parts: &mut Parts, mark: Mark, arguments: &[Bytes]) {
     let last = last_key(
         Arc::clone(&parts.context),
         parts.connection.database,
-        Cursor::from_number(cursor, job.cursor_form),
+        Cursor::from_number(cursor),
     );
     parts.alone(mark, last, move |parts, last| {
         job.filter.after = last;
@@ -50,7 +50,7 @@ fn scan_own_slots(parts: &mut Parts, mark: Mark, cursor: u64, mut job: Box<ScanJ
         Arc::clone(&parts.context),
         Arc::clone(&parts.connection.client),
     );
-    let cursor = (cursor != 0).then(|| Cursor::from_number(cursor, job.cursor_form));
+    let cursor = (cursor != 0).then(|| Cursor::from_number(cursor));
     let work = async move {
         job.filter.slots = Some(scanned_slots(&context, &client, cursor).await?);
         if let Some(cursor) = cursor {
@@ -94,7 +94,7 @@ pub(crate) fn scan_all_shards(
         let (cursor, job) = options?;
         arguments[1] = match cursor {
             0 => Bytes::new(),
-            _ => last_key(context, 0, Cursor::from_number(cursor, job.cursor_form))
+            _ => last_key(context, 0, Cursor::from_number(cursor))
                 .await
                 .unwrap_or_default(),
         };
@@ -116,7 +116,6 @@ fn scan_options(parts: &Parts, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>
     let registry = Arc::clone(&parts.context.peers.registry);
     let job = ScanJob {
         registry,
-        cursor_form: Form::at_features(parts.context.replica().raft.features()),
         filter: KeyFilter::parse(&arguments[2..])?,
     };
     Ok((cursor, Box::new(job)))

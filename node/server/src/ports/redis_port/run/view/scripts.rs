@@ -24,7 +24,7 @@ use crate::ports::redis_port::run::task::{propose_alone, try_on_view};
 
 impl View {
     pub(crate) fn run_script(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-        if !parts.context.runs_scripts_on_tasks || parts.facts().settings.is_none() {
+        if !parts.context.runs_scripts_on_tasks {
             return try_on_view(parts, mark, call);
         }
         if parts.replies.slots.next_reply() == mark.slot && take_view(parts) {
@@ -50,7 +50,7 @@ impl View {
 
     fn run_on_pass_view(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
         let settings = parts.facts().settings;
-        let trial = settings.zip(Some(&**parts.context.replica().raft.slot_guard()));
+        let trial = Some((settings, &**parts.context.replica().raft.slot_guard()));
         let outcome = parts.pass.view().and_then(|view| {
             let site = Site {
                 view,
