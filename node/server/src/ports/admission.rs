@@ -1,10 +1,12 @@
-//! What both ports check before a Redis command starts: the feature version, a full disk, and whether
-//! it deletes enough for an audit record.
+//! What both ports ask before a Redis command starts: whether it runs on a read view, whether a full
+//! disk or an upgrade refuses it, and whether it deletes enough for an audit record.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_redis::arguments::is;
 use kelp_redis::command::{Command, Property};
+use kelp_redis::route::{DirectCommand, Opcode, Route};
 use kelp_redis::table::Flag;
 
 use crate::ports::connections::PortContext;
@@ -19,6 +21,15 @@ pub(crate) struct Admission {
     pub(crate) features: u32,
     /// Why commands that add data are refused.
     pub(crate) full_disk: Option<Arc<str>>,
+}
+
+/// Why this shard does not take a command now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal<'a> {
+    /// With its reason.
+    FullDisk(&'a str),
+    /// Apply knows the call only from this feature version on.
+    Upgrade { version: u32 },
 }
 
 impl Admission {
@@ -37,25 +48,71 @@ impl Admission {
         self.full_disk = port.disk_space.refusal();
     }
 
+    /// Whether any command can have a refusal.
+    #[inline]
+    pub(crate) fn may_refuse(&self) -> bool {
+        self.full_disk.is_some() || self.is_upgrading()
+    }
+
+    /// The refusal of a call. `words` is asked only during an upgrade, because it may make a copy.
+    pub(crate) fn refusal<'w>(
+        &self,
+        command: &Command,
+        words: impl FnOnce() -> &'w [Bytes],
+    ) -> Option<Refusal<'_>> {
+        self.disk_refusal(command).or_else(|| {
+            let version = self
+                .is_upgrading()
+                .then(|| command.needed_features(words()))?;
+            (self.features < version).then_some(Refusal::Upgrade { version })
+        })
+    }
+
+    /// Like [`Admission::refusal`], for a call that every feature version knows.
+    pub(crate) fn disk_refusal(&self, command: &Command) -> Option<Refusal<'_>> {
+        let reason = self.full_disk.as_deref();
+        reason
+            .filter(|_| command.has(Flag::DenyOom))
+            .map(Refusal::FullDisk)
+    }
+
     /// Whether the shard serves below the newest feature version of this program. Before it serves,
     /// commands wait for the first raise, which takes a new cluster to the newest version.
     #[inline]
-    pub(crate) fn is_upgrading(&self) -> bool {
+    fn is_upgrading(&self) -> bool {
         (SERVING_FEATURES..KNOWN_FEATURES.newest).contains(&self.features)
     }
+}
 
-    /// The feature version from which apply knows this call, if the shard is below it.
-    pub(crate) fn awaited_version(&self, command: &Command, words: &[Bytes]) -> Option<u32> {
-        Some(command.needed_features(words))
-            .filter(|needed| self.is_upgrading() && self.features < *needed)
-    }
-
-    /// Why a full disk refuses the command, if it does.
-    #[inline]
-    pub(crate) fn disk_refusal(&self, command: &Command) -> Option<&str> {
-        self.full_disk
-            .as_deref()
-            .filter(|_| command.has(Flag::DenyOom))
+/// Whether a read view can execute the call, so that it needs no log entry. `arguments` follow its name.
+#[inline]
+pub(crate) fn runs_on_view(
+    command: &Command,
+    mut arguments: impl Iterator<Item = impl AsRef<[u8]>>,
+) -> bool {
+    use DirectCommand::{
+        ChangeLibraries, DatabaseSize, Keys, ObjectFrequency, Once, Ping, Publish, Scan, Select,
+    };
+    match command.route {
+        Route::View
+        | Route::Stateless
+        | Route::Container
+        | Route::Opcode(Opcode::Get)
+        | Route::Direct(DatabaseSize | Keys | ObjectFrequency | Ping | Select) => true,
+        // A key or a pattern may look like the option too. That only costs a log entry.
+        Route::LogIfStoring => !arguments.any(|word| {
+            let start = word.as_ref().get(..5);
+            start.is_some_and(|start| is(start, "store"))
+        }),
+        Route::ViewThenLog | Route::BlockingIfAsked => command.has(Flag::ReadOnly),
+        // Only apply stores the cursor of the handler of SCAN. On a view, that would return all keys.
+        Route::Direct(Scan | ChangeLibraries | Once | Publish(_))
+        | Route::Opcode(_)
+        | Route::Log
+        | Route::Staged
+        | Route::Pop(_)
+        | Route::Blocking(_)
+        | Route::Node(_) => false,
     }
 }
 
@@ -86,22 +143,42 @@ mod tests {
 
     #[test]
     fn a_call_needs_the_version_of_its_command_and_of_its_options() {
-        for (text, needed) in [
-            ("hset k f v", None),
-            ("zscan z 0", None),
-            ("increx k", Some(23)),
-            ("zscan z 0 noscores", Some(23)),
-            ("kelp.once id increx k", Some(23)),
+        for (text, is_new) in [
+            ("hset k f v", false),
+            ("zscan z 0", false),
+            ("increx k", true),
+            ("zscan z 0 noscores", true),
+            ("kelp.once id increx k", true),
         ] {
             let (command, words) = call(text);
-            let awaited = [21, 23].map(|features| {
+            let refused = [21, 23].map(|features| {
                 let admission = Admission {
                     features,
                     full_disk: None,
                 };
-                admission.awaited_version(command, &words)
+                admission.refusal(command, || &words) == Some(Refusal::Upgrade { version: 23 })
             });
-            assert_eq!(awaited, [needed, None], "{text}");
+            assert_eq!(refused, [is_new, false], "{text}");
+        }
+    }
+
+    #[test]
+    fn only_calls_that_cannot_write_run_on_a_view() {
+        let on_view = |text| {
+            let (command, words) = call(text);
+            runs_on_view(command, words[1..].iter())
+        };
+        for text in [
+            "get k",
+            "sort k",
+            "xread streams k 0",
+            "eval_ro s 0",
+            "echo a",
+        ] {
+            assert!(on_view(text), "{text}");
+        }
+        for text in ["del k", "sort k STORE l", "eval s 0", "lpop k", "scan 0"] {
+            assert!(!on_view(text), "{text}");
         }
     }
 

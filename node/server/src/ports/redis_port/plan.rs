@@ -20,11 +20,11 @@ use kelp_redis::subscribers::Topic;
 use kelp_redis::table::Flag;
 use kelp_redis::{Class, Settings};
 use kelp_state::shard::{Coverage, Served, Target};
-use kelp_wire::RespArguments;
 
 use super::arguments::Arguments;
 use super::listener::ServerKind;
 use super::order::Turn;
+use crate::ports::admission::runs_on_view;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::{Locality, OwnSlots, begins_in_first_shard, is_shared};
 
@@ -229,13 +229,16 @@ fn own_place(command: &'static Command, arguments: &Arguments<'_>, facts: &Facts
     match command.route {
         Route::Opcode(opcode) => opcodes::place_of(opcode, arguments, facts),
         Route::Stateless | Route::Container => Place::Immediate,
-        Route::View => Place::View(Reading::Handler),
-        Route::LogIfStoring if !has_store_option(arguments.sent) => Place::View(Reading::Handler),
         Route::BlockingIfAsked if has_block_option(arguments.sent.from(1)) => Place::Blocking,
-        Route::BlockingIfAsked if !command.has(Flag::Write) => Place::View(Reading::Handler),
         Route::Blocking(_) | Route::Node(NodeCommand::Changes) => Place::Blocking,
+        Route::View | Route::Log | Route::LogIfStoring | Route::BlockingIfAsked => {
+            if runs_on_view(command, arguments.sent.from(1)) {
+                Place::View(Reading::Handler)
+            } else {
+                Place::Log(Form::Request)
+            }
+        }
         Route::Pop(_) => Place::Log(Form::Pop),
-        Route::Log | Route::LogIfStoring | Route::BlockingIfAsked => Place::Log(Form::Request),
         Route::ViewThenLog => Place::Script,
         Route::Staged => Place::Staged,
         Route::Direct(direct) => direct_place(direct, facts),
@@ -322,13 +325,6 @@ fn is_queued(route: Route) -> bool {
         )) => false,
         _ => true,
     }
-}
-
-/// A key or a pattern may look like the option too. That only costs a log entry.
-fn has_store_option(arguments: RespArguments<'_>) -> bool {
-    arguments
-        .from(1)
-        .any(|word| word.get(..5).is_some_and(|start| is(start, "store")))
 }
 
 /// A key may look like the option too. Without the option, the handler does not ask to wait.

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::command::Command;
-use kelp_redis::route::{DirectCommand, Route};
-use kelp_redis::table::{Flag, Handler};
+use kelp_redis::table::Handler;
 use kelp_redis::{DATABASE_COUNT, Error, Request, restore_step};
 use kelp_state::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
@@ -13,7 +12,7 @@ use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 use super::{RequestMark, Session};
 use crate::access::AccessRefusal;
 use crate::base::task;
-use crate::ports::admission::{Admission, bulk_delete};
+use crate::ports::admission::{Admission, Refusal, bulk_delete, runs_on_view};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::mailbox::ServedRead;
@@ -46,12 +45,23 @@ impl Session {
             absent_through: 0,
             commands,
         };
-        // Only apply stores the cursor of a SCAN; on a view, that command would return all keys.
-        let is_read = |spec: &&Command| {
-            spec.has(Flag::ReadOnly) && spec.route != Route::Direct(DirectCommand::Scan)
-        };
+        let calls = || specs.iter().zip(&request.commands);
+        match calls().find_map(|(spec, words)| admission.refusal(spec, || words)) {
+            None => {}
+            Some(Refusal::FullDisk(reason)) => {
+                return self.replies.refuse(mark, Status::Unavailable, reason);
+            }
+            Some(Refusal::Upgrade { version }) => {
+                let text = format!(
+                    "Redis writes need feature version {version}, which starts once all members \
+                     are upgraded and reachable"
+                );
+                return self.replies.refuse(mark, Status::Unavailable, &text);
+            }
+        }
+        let are_reads = calls().all(|(spec, words)| runs_on_view(spec, words[1..].iter()));
         // Only apply tells the slot of a kept script.
-        if specs.iter().all(is_read) && !self.relay.has_kept() {
+        if are_reads && !self.relay.has_kept() {
             let options = ReadOptions {
                 deadline: options.deadline,
                 ..ReadOptions::default()
@@ -70,18 +80,6 @@ impl Session {
                 },
                 options,
             );
-        }
-        let calls = || specs.iter().zip(&request.commands);
-        let awaited = calls().filter_map(|(spec, words)| admission.awaited_version(spec, words));
-        if let Some(needed) = awaited.max() {
-            let text = format!(
-                "Redis writes need feature version {needed}, which starts once all members \
-                 are upgraded and reachable"
-            );
-            return self.replies.refuse(mark, Status::Unavailable, &text);
-        }
-        if let Some(reason) = specs.iter().find_map(|spec| admission.disk_refusal(spec)) {
-            return self.replies.refuse(mark, Status::Unavailable, reason);
         }
         if let Some((spec, _)) = calls().find_map(|(spec, words)| bulk_delete(spec, words)) {
             let what = format!("{} in database {database}", spec.name);

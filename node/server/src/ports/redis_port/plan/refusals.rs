@@ -9,13 +9,12 @@ use kelp_redis::route::{
 };
 use kelp_redis::shard::Violation;
 use kelp_redis::table::Flag;
-use kelp_state::OperationRef;
 use kelp_wire::Status;
 
 use super::facts::{Facts, NodeFacts};
 use super::opcodes::{operation_of, size_failure};
 use super::{Form, Place, Plan, Reading};
-use crate::ports::admission::Admission;
+use crate::ports::admission::Refusal;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::upgrade_failure;
 use crate::ports::redis_port::arguments::Arguments;
@@ -82,18 +81,14 @@ pub(super) fn check(
     plan: Plan,
     facts: &Facts<'_>,
 ) -> Result<()> {
-    let admission = &facts.node.admission;
-    let operation = match plan.place {
-        Place::Log(Form::Operation(opcode)) => operation_of(opcode, arguments).map(|(_, own)| own),
-        _ => None,
-    };
-    if let Some(operation) = operation
+    if let Place::Log(Form::Operation(opcode)) = plan.place
+        && let Some((_, operation)) = operation_of(opcode, arguments)
         && let Some(failure) = size_failure(operation)
     {
         return Err(failure);
     }
-    if admission.full_disk.is_some() && plan.is_for_own_shard() {
-        check_disk(command, operation, admission)?;
+    if facts.node.admission.may_refuse() && plan.is_for_own_shard() {
+        check_admission(command, arguments, plan.place, facts.node)?;
     }
     if facts.transaction.is_open() && command.is(Property::OutsideTransactions) {
         return Err(Failure::of("ERR Command not allowed inside a transaction"));
@@ -104,9 +99,6 @@ pub(super) fn check(
     // The ordinary port limits only KELP.ONCE and PUBLISH.
     if facts.kind != ServerKind::Standalone || matches!(command.route, Route::Direct(_)) {
         check_port(command, arguments, facts.kind)?;
-    }
-    if admission.is_upgrading() && plan.is_for_own_shard() {
-        check_features(command, arguments, plan.place, facts.node)?;
     }
     Ok(())
 }
@@ -120,18 +112,26 @@ pub(super) fn check_memory(command: &Command, node: &NodeFacts) -> Result<()> {
 }
 
 #[cold]
-fn check_disk(
+fn check_admission(
     command: &Command,
-    operation: Option<&OperationRef<'_>>,
-    admission: &Admission,
+    arguments: &Arguments<'_>,
+    place: Place,
+    node: &NodeFacts,
 ) -> Result<()> {
-    let reason = match operation {
-        Some(operation) if operation.may_add_data() => admission.full_disk.as_deref(),
-        _ => admission.disk_refusal(command),
+    let refusal = match place {
+        // No call with an opcode is new, so its arguments need no copy.
+        Place::View(Reading::Get) | Place::Log(Form::Operation(_) | Form::Puts | Form::Deletes) => {
+            node.admission.disk_refusal(command)
+        }
+        _ => node.admission.refusal(command, || arguments.words()),
     };
-    reason.map_or(Ok(()), |reason| {
-        Err(Failure::new(format!("OOM {reason}")).caused_by(Status::Unavailable))
-    })
+    match refusal {
+        None => Ok(()),
+        Some(Refusal::FullDisk(reason)) => {
+            Err(Failure::new(format!("OOM {reason}")).caused_by(Status::Unavailable))
+        }
+        Some(Refusal::Upgrade { version }) => Err(upgrade_failure(version, node.is_upgrade_held)),
+    }
 }
 
 #[inline(never)]
@@ -154,26 +154,6 @@ fn check_port(
         ServerKind::Standalone => None,
     };
     refusal.map_or(Ok(()), Err)
-}
-
-#[cold]
-fn check_features(
-    command: &Command,
-    arguments: &Arguments<'_>,
-    place: Place,
-    node: &NodeFacts,
-) -> Result<()> {
-    // No call with an opcode is new, so its arguments need no copy.
-    if matches!(
-        place,
-        Place::View(Reading::Get) | Place::Log(Form::Operation(..) | Form::Puts | Form::Deletes)
-    ) {
-        return Ok(());
-    }
-    let needed = node.admission.awaited_version(command, arguments.words());
-    needed.map_or(Ok(()), |needed| {
-        Err(upgrade_failure(needed, node.is_upgrade_held))
-    })
 }
 
 /// The error for a command that names another database than 0.
