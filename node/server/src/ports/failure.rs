@@ -233,6 +233,16 @@ impl Failure {
         self.cause == Status::TooLarge
     }
 
+    /// Whether it was refused for lack of memory or disk space.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        self.text.starts_with(b"OOM ")
+    }
+
+    /// Whether a handler has met a key of another type.
+    pub(crate) fn is_wrong_type(&self) -> bool {
+        self.text.starts_with(b"WRONGTYPE ")
+    }
+
     /// Whether a handler has refused a library of functions, which exists or does not.
     pub(crate) fn is_about_library(&self) -> bool {
         self.text.starts_with(b"ERR Library ")

@@ -70,9 +70,14 @@ pub(super) struct Executed {
 }
 
 impl Executed {
+    /// Its reply, if that is an error.
+    pub(super) fn failure(&self) -> Option<Failure> {
+        Failure::of_reply(&self.reply)
+    }
+
     /// Fails if the reply is an error.
     pub(super) fn into_result(self) -> Result<()> {
-        Failure::of_reply(&self.reply).map_or(Ok(()), Err)
+        self.failure().map_or(Ok(()), Err)
     }
 }
 

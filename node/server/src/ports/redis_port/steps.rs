@@ -23,7 +23,7 @@ use super::held::wait_for_targets;
 use super::peers::bytes_of;
 use super::proposal::Purpose;
 use super::shard::outcome_at_owner;
-use crate::ports::failure::{Failure, Result};
+use crate::ports::failure::{Effect, Failure, Result};
 use crate::replica::proposer::holds::HOLD_TIME_MAX;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -94,8 +94,9 @@ pub(super) async fn store(context: &RedisContext, call: &Arc<Call>) -> Result<Ex
         && let Some(executed) = stage(context, call).await?
     {
         // One entry may still take it, and needs neither a source at rest nor space for a copy.
-        let is_refused =
-            executed.reply.starts_with(b"-TRYAGAIN") || executed.reply.starts_with(b"-OOM");
+        let is_refused = executed.failure().is_some_and(|failure| {
+            failure.effect == Effect::NotExecuted || failure.is_out_of_memory()
+        });
         if !is_refused || call.staging() == Some(Staging::Payload) {
             return Ok(executed);
         }

@@ -115,10 +115,10 @@ async fn pop(context: Arc<RedisContext>, waiter: Arc<Waiter>, push: Option<Push>
         .propose_unheld(call, Purpose::Pop(&waiter.client))
         .await;
     let is_final = match &result {
-        Ok(executed) if executed.reply.starts_with(b"-") => {
+        Ok(executed) if let Some(failure) = executed.failure() => {
             waiter.has_failed.store(true, Ordering::Relaxed);
             // After any other error it goes on waiting, as it does on a key of another type.
-            executed.reply.starts_with(b"-WRONGTYPE")
+            failure.is_wrong_type()
                 && Box::pin(has_other_wrong_key(&context, &waiter, push, executed)).await
         }
         Ok(executed) => !executed.is_blocked,

@@ -7,7 +7,7 @@ use kelp_redis::command::Command;
 use kelp_redis::reply_if_in_effect;
 
 use super::parts::Parts;
-use crate::ports::failure::{Failure, Result};
+use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
@@ -70,7 +70,7 @@ pub(super) fn try_on_view(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
 /// to succeed, so one that another node has already made is no error.
 async fn change_libraries(context: &RedisContext, call: &Call) -> Result<Executed> {
     let executed = context.propose(call).await?;
-    if !Failure::of_reply(&executed.reply).is_some_and(|own| own.is_about_library()) {
+    if !executed.failure().is_some_and(|own| own.is_about_library()) {
         return Ok(executed);
     }
     let (view, arguments) = (context.view().await?, call.request.commands[0].clone());
