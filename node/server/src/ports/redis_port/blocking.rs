@@ -55,7 +55,7 @@ pub(super) async fn wait_for_element(
             break (blocked.clone(), None);
         }
         if needs_log {
-            let executed = context.propose_for(call, purpose(call, client)).await?;
+            let executed = context.propose(call, purpose(call, client)).await?;
             if !executed.is_blocked {
                 return Ok(Some(executed));
             }
@@ -117,14 +117,18 @@ async fn wait_in_queue(
                 return Ok(None);
             };
             let last = Arc::new(last.into_owned());
-            let executed = context.execute_for(&last, purpose(call, client)).await;
+            let executed = context.execute(&last, purpose(call, client)).await;
             executed.map(Some)
         }
     }
 }
 
+fn is_pop(call: &Call) -> bool {
+    Command::resolve(&call.request.commands[0]).is_ok_and(|command| command.pop().is_some())
+}
+
 fn purpose<'a>(call: &Call, client: &'a Client) -> Purpose<'a> {
-    if Command::resolve(&call.request.commands[0]).is_ok_and(|command| command.pop().is_some()) {
+    if is_pop(call) {
         Purpose::Pop(client)
     } else {
         Purpose::Command

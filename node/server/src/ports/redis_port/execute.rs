@@ -273,15 +273,7 @@ impl RedisContext {
     }
 
     /// Answers from a view if the request writes nothing there, and otherwise through the log.
-    pub(super) async fn execute(&self, call: &Arc<Call>) -> Result<Executed> {
-        self.execute_for(call, Purpose::Command).await
-    }
-
-    pub(super) async fn execute_for(
-        &self,
-        call: &Arc<Call>,
-        purpose: Purpose<'_>,
-    ) -> Result<Executed> {
+    pub(super) async fn execute(&self, call: &Arc<Call>, purpose: Purpose<'_>) -> Result<Executed> {
         let seen = self.logged_reads.ended();
         let outcome = self.trial(call).await?;
         if outcome.has_changed_data {
@@ -294,7 +286,7 @@ impl RedisContext {
             drop(outcome);
             Box::pin(execute_long_read(self, call, purpose, seen)).await
         } else {
-            self.propose_for(call, purpose).await
+            self.propose(call, purpose).await
         }
     }
 }

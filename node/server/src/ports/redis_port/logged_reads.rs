@@ -99,7 +99,7 @@ pub(super) async fn execute_long_read(
         }
     }
     let deadline = context.port.clock.monotonic() + REPLY_TIME_MAX;
-    let executed = context.propose_for(call, purpose).await;
+    let executed = context.propose(call, purpose).await;
     if let (Ok(turn), Err(_)) = (&turn, &executed)
         && context.port.clock.monotonic() >= deadline
     {

@@ -1,4 +1,13 @@
 //! Takes one request through the log, outside the lane of a connection, and waits for its reply.
+//!
+//! ```text
+//! wait for holds -> queue -> outcome -> reply
+//!       ^                       '-> not executed, and there is time
+//!       '--------------------------------'
+//! ```
+//!
+//! A write that has come back from the lane without being executed is sent again here too. Only the
+//! [`Purpose`] differs between the callers.
 
 use std::time::Duration;
 
@@ -24,53 +33,49 @@ use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 /// The pause before a write that was not executed is sent again: about one commit.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// Decides how long a request waits once it was sent.
+/// Decides how long a request waits.
 #[derive(Clone, Copy)]
 pub(super) enum Purpose<'a> {
     /// Until it times out.
     Command,
     /// Until its outcome is known. It is dropped if the client leaves before it is sent.
     Pop(&'a Client),
+    /// The try of a blocked client whose keys were not held just now: as `Pop` with a client, and
+    /// otherwise as `Command`. It waits for no hold, which would stop all blocked clients. If its
+    /// keys are held by now, it restarts that copy.
+    Blocked(Option<&'a Client>),
     /// Until its outcome is known; no client waits for it.
     Detached,
 }
 
-impl RedisContext {
-    /// Executes a request through the log. Calls that are first polled in order are queued in order.
-    pub(super) async fn propose(&self, call: &Call) -> Result<Executed> {
-        self.propose_for(call, Purpose::Command).await
+impl<'a> Purpose<'a> {
+    /// The client that gets the elements of a pop.
+    fn client(self) -> Option<&'a Client> {
+        match self {
+            Self::Pop(client) => Some(client),
+            Self::Blocked(client) => client,
+            Self::Command | Self::Detached => None,
+        }
     }
 
-    pub(super) async fn propose_for(&self, call: &Call, purpose: Purpose<'_>) -> Result<Executed> {
+    /// Whether it has no deadline once it is sent.
+    fn awaits_outcome(self) -> bool {
+        self.client().is_some() || matches!(self, Self::Detached)
+    }
+}
+
+impl RedisContext {
+    /// Executes a request through the log. Calls that are first polled in order are queued in order.
+    pub(super) async fn propose(&self, call: &Call, purpose: Purpose<'_>) -> Result<Executed> {
         let outcome = self.outcome_of(call, purpose).await?;
         self.executed(outcome, purpose).await
     }
 
-    /// Like `propose_for`, with the outcome in place of the reply.
-    pub(super) fn outcome_of(
+    /// Like `propose`, with the outcome in place of the reply.
+    pub(super) async fn outcome_of(
         &self,
         call: &Call,
         purpose: Purpose<'_>,
-    ) -> impl Future<Output = Result<WriteOutcome>> {
-        self.submit(call, purpose, true)
-    }
-
-    /// Like `propose_for`, for a blocked client whose keys were not held just now. If they are by now,
-    /// it restarts that copy: its wait would stop all blocked clients.
-    pub(super) async fn propose_unheld(
-        &self,
-        call: &Call,
-        purpose: Purpose<'_>,
-    ) -> Result<Executed> {
-        let outcome = self.submit(call, purpose, false).await?;
-        self.executed(outcome, purpose).await
-    }
-
-    async fn submit(
-        &self,
-        call: &Call,
-        purpose: Purpose<'_>,
-        may_be_held: bool,
     ) -> Result<WriteOutcome> {
         let replica = self.replica();
         let (command, time_max) = call.command()?;
@@ -83,6 +88,7 @@ impl RedisContext {
                 return Box::pin(change_table(self, table, call, &command, time_max)).await;
             }
         }
+        let may_be_held = !matches!(purpose, Purpose::Blocked(_));
         let mut first_attempt = None;
         loop {
             let payment = if may_be_held && replica.proposer.holds.is_active() {
@@ -131,17 +137,17 @@ impl RedisContext {
         if is_digest(reply) {
             // Only this node's own apply has the reply.
             let applied = self.applied(*index);
-            let _applied_or_late = match purpose {
-                Purpose::Pop(client) => outlast(self, client, applied).await,
-                Purpose::Detached => applied.await,
-                Purpose::Command if self.outage.reconnects() => {
+            let _applied_or_late = match purpose.client() {
+                Some(client) => outlast(self, client, applied).await,
+                None if purpose.awaits_outcome() => applied.await,
+                None if self.outage.reconnects() => {
                     in_time(self, applied).await.ok_or_else(unknown)?
                 }
-                Purpose::Command => Ok(()),
+                None => Ok(()),
             };
         }
         let Some(whole) = self.replica().raft.whole_reply(reply, *index).await else {
-            if !matches!(purpose, Purpose::Command) {
+            if purpose.awaits_outcome() {
                 tracing::warn!(%index, "the elements of a large pop are lost with its reply");
             }
             return Err(unknown());
@@ -177,16 +183,12 @@ impl RedisContext {
         since: Monotonic,
         time_max: Duration,
     ) -> WriteOutcome {
-        let client = match purpose {
-            Purpose::Pop(client) if client.has_left() => {
-                return WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-            }
-            Purpose::Pop(client) => Some(client),
-            Purpose::Command | Purpose::Detached => None,
-        };
+        let client = purpose.client();
+        if client.is_some_and(Client::has_left) {
+            return WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
+        }
         let (replica, deadline) = (self.replica(), since + self.outage.time_max(time_max));
-        let awaits_outcome = !matches!(purpose, Purpose::Command);
-        let queued = replica.queue_as(call.credential, command, deadline, awaits_outcome);
+        let queued = replica.queue_as(call.credential, command, deadline, purpose.awaits_outcome());
         let Some(mut write) = queued else {
             return WriteOutcome::NotExecuted(WriteRefusal::Overloaded);
         };

@@ -14,6 +14,7 @@ use kelp_redis::eviction::key_hash;
 
 use super::execute::Call;
 use super::peers::{ask_all, call_node};
+use super::proposal::Purpose;
 use super::{RedisContext, Registry};
 use crate::ports::failure::{Failure, Result};
 
@@ -42,7 +43,7 @@ impl Samples {
 /// OBJECT FREQ: the uses that all nodes know of, on the scale of Redis. There a new key has 5,
 /// and each step takes about ten more uses than the one before.
 pub(super) async fn object_frequency(context: &RedisContext, call: &Arc<Call>) -> Result<Reply> {
-    let mut checked = context.execute(call).await?.reply;
+    let mut checked = context.execute(call, Purpose::Command).await?.reply;
     let checked = Reply::decode(&mut checked).ok_or(Failure::of("ERR malformed reply"))?;
     if !matches!(checked, Reply::Integer(_)) {
         return Ok(checked);

@@ -13,7 +13,7 @@ use kelp_state::shard::Served;
 use kelp_state::{CachedRequest, EXACT_FEATURES, LogIndex, StateError, StateView};
 
 use super::queues::{Changed, Waiter};
-use super::{Call, RedisContext, purpose};
+use super::{Call, Purpose, RedisContext, is_pop};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::held::stays_blocked;
 use crate::ports::redis_port::long_trial::answer_reserved;
@@ -83,13 +83,10 @@ async fn serve(
     // If it takes nothing, the next waiter may.
     queues.wake(waiter);
     let call = call.filter(|_| queues.claim(waiter.id))?;
+    let client = || is_pop(&call).then_some(&*waiter.client);
     let result = match reply {
         Some(reply) => answer_reserved(context, &call, reply).await,
-        None => {
-            context
-                .propose_unheld(&call, purpose(&call, &waiter.client))
-                .await
-        }
+        None => context.propose(&call, Purpose::Blocked(client())).await,
     };
     let (position, is_blocked) = result
         .as_ref()

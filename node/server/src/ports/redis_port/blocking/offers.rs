@@ -112,7 +112,7 @@ async fn pop(context: Arc<RedisContext>, waiter: Arc<Waiter>, push: Option<Push>
     let (queues, call) = (&context.registry().waiting, &waiter.call);
     // Also XREADGROUP waits for its outcome, so that a stall under another client's push does not fail it.
     let result = context
-        .propose_unheld(call, Purpose::Pop(&waiter.client))
+        .propose(call, Purpose::Blocked(Some(&waiter.client)))
         .await;
     let is_final = match &result {
         Ok(executed) if let Some(failure) = executed.failure() => {

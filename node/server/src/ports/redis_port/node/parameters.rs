@@ -25,6 +25,7 @@ use crate::access::Actor;
 use crate::ports::failure::{Effect, Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::proposal::Purpose;
 
 /// More than there are parameters.
 const PATTERN_COUNT_MAX: usize = 128;
@@ -191,7 +192,7 @@ pub(crate) async fn config_set(
             credential: actor.credential,
             number: None,
         };
-        match context.propose(&call).await {
+        match context.propose(&call, Purpose::Command).await {
             Err(error) if error.effect == Effect::Executed => confirmed = Err(error),
             executed => executed?.into_result()?,
         }

@@ -22,6 +22,7 @@ use super::incoming::Incoming;
 use super::parts::Parts;
 use super::pops::{Pops, is_pop};
 use super::staged::GROWN;
+use super::task::propose_alone;
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::Failure;
@@ -109,7 +110,7 @@ impl Log {
         let then = move |parts: &mut Parts, result| parts.executed(mark, result);
         match (status, self.take_repeatable(parts, mark.slot)) {
             (ReplyStatus::TryAgain, Some(call)) => {
-                parts.alone(mark, async move { context.propose(&call).await }, then);
+                propose_alone(parts, mark, call);
             }
             (ReplyStatus::TransactionTooLarge, Some(call)) if call.staging().is_some() => {
                 let staged = async move {

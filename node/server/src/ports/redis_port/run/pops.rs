@@ -165,7 +165,7 @@ fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
         Arc::clone(&parts.connection.client),
     );
     let work = async move {
-        let executed = context.execute_for(&call, Purpose::Pop(&client)).await;
+        let executed = context.propose(&call, Purpose::Pop(&client)).await;
         guarded(context, call, executed)
     };
     parts.reply_alone(mark, work, finish_pop);

@@ -17,6 +17,7 @@ use super::parts::Parts;
 use crate::ports::failure::{Effect, Result};
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::replies::recorder::{has_monitors, show_to_monitors};
 
 /// What stands for the client's address in a line of MONITOR, as in Redis.
@@ -90,9 +91,9 @@ impl Observers {
         let (context, own) = (Arc::clone(&parts.context), Arc::clone(&call));
         let work = async move {
             if context.writing_scripts.contains(&own) {
-                context.propose(&own).await
+                context.propose(&own, Purpose::Command).await
             } else {
-                context.execute(&own).await
+                context.execute(&own, Purpose::Command).await
             }
         };
         parts.alone(mark, work, move |parts, mut result| {

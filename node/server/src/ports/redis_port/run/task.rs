@@ -13,6 +13,7 @@ use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::plan::Work;
+use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::samples::object_frequency;
 
 pub(super) fn start(
@@ -56,20 +57,20 @@ pub(super) fn start(
 /// Sends a request to the log. Later commands wait for the reply.
 pub(super) fn propose_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let context = Arc::clone(&parts.context);
-    let work = async move { context.propose(&call).await };
+    let work = async move { context.propose(&call, Purpose::Command).await };
     parts.reply_alone(mark, work, Parts::executed);
 }
 
 pub(super) fn try_on_view(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
     let context = Arc::clone(&parts.context);
-    let work = async move { context.execute(&call).await };
+    let work = async move { context.execute(&call, Purpose::Command).await };
     parts.reply_alone(mark, work, Parts::executed);
 }
 
 /// FUNCTION LOAD, RESTORE and DELETE. A cluster client sends them to every node and expects each
 /// to succeed, so one that another node has already made is no error.
 async fn change_libraries(context: &RedisContext, call: &Call) -> Result<Executed> {
-    let executed = context.propose(call).await?;
+    let executed = context.propose(call, Purpose::Command).await?;
     if !executed.failure().is_some_and(|own| own.is_about_library()) {
         return Ok(executed);
     }

@@ -24,6 +24,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
 use crate::ports::redis_port::execute::{Call, Executed, request_too_large};
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
@@ -218,9 +219,9 @@ impl Exec {
                 return watched.propose(Arc::unwrap_or_clone(call)).await;
             }
             if writes {
-                context.propose(&call).await
+                context.propose(&call, Purpose::Command).await
             } else {
-                context.execute(&call).await
+                context.execute(&call, Purpose::Command).await
             }
         };
         parts.alone(mark, work, move |parts, mut result| {

@@ -16,6 +16,7 @@ use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::lane_failure;
 use crate::ports::redis_port::execute::{Call, Executed};
+use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::watches::Key;
 use crate::ports::relay::Exchange;
 
@@ -114,7 +115,10 @@ impl WatchedKeys {
             number: None,
         };
         let late = |_| lane_failure(LaneRefusal::LateRead, &context.port);
-        context.propose(&call).await.map_err(late)?;
+        context
+            .propose(&call, Purpose::Command)
+            .await
+            .map_err(late)?;
         let (view, keys) = (
             context.view().await?,
             seen.into_iter().map(|(key, _)| key).collect(),
@@ -185,7 +189,7 @@ impl WatchedKeys {
             if self.was_absent_key_written() && !mutant!("watch_only_revisions") {
                 break;
             }
-            let executed = self.context.propose(&call).await?;
+            let executed = self.context.propose(&call, Purpose::Command).await?;
             if !executed.is_blocked {
                 return Ok(executed);
             }
