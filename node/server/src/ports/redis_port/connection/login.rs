@@ -1,5 +1,7 @@
 //! The client of a connection: its address, its user and its connection slot.
 
+use std::sync::Arc;
+
 use kelp_redis::acl::{KeyAccess, MissingRight, Rights, Selector};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::table::Handler;
@@ -111,6 +113,11 @@ impl Login {
     ) -> Result<()> {
         let checked = self.gate.check_again(check);
         checked.map_err(|refusal| access_failure(&refusal, self.gate.user_name()))
+    }
+
+    /// The rights for a read that has passed [`Login::check_again`].
+    pub(crate) fn checked_rights(&self) -> &Arc<Rights> {
+        &self.gate.user().expect("the check has found a user").rights
     }
 
     /// Whether a message may name this key of a database. Without one, any selector counts.

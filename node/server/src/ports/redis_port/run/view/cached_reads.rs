@@ -1,8 +1,4 @@
-//! Runs reads on the connection's task, if they are small and their data is in memory.
-//!
-//! A read that nothing is in flight before, and that has the view of its pass, is answered while it
-//! is parsed: it gets no reply slot and no place in the lane. Any other read comes here when the
-//! lane has its view. What fails here runs on a thread that may block.
+//! Runs handlers on the connection's task: from memory, with a small budget, and with reused buffers.
 
 use std::sync::Arc;
 
@@ -107,17 +103,19 @@ impl CachedReads {
     }
 
     /// Appends the reply to a read to the output, where it must be the next, and counts its lookups.
-    /// `None`: the output is unchanged, and the read needs [`CachedReads::execute`].
+    /// If it returns false, the output is unchanged, and the read needs [`CachedReads::execute`].
     #[inline]
-    pub(crate) fn answer(
+    pub(crate) fn append_reply(
         &mut self,
         site: &Site<'_>,
         (command, arguments, version): (&'static Command, &[Bytes], RespVersion),
         login: &Login,
         time_slice: &mut TimeSlice,
         replies: &mut Replies,
-    ) -> Option<()> {
-        let rights = self.begin(site.slot, login).ok()?;
+    ) -> bool {
+        let Ok(rights) = self.begin(site.slot, login) else {
+            return false;
+        };
         let call = ReadCall {
             command,
             arguments,
@@ -142,7 +140,7 @@ impl CachedReads {
                         reply.encode_into(version, &mut replies.memory.output.bytes);
                     }
                     replies.recorder.activity.lookups += lookups;
-                    return Some(());
+                    return true;
                 }
             }
             // The next try counts the same work.
@@ -150,7 +148,7 @@ impl CachedReads {
             Err(failure) => self.fail(site.slot, *failure, time_slice),
         }
         replies.memory.output.truncate(start);
-        None
+        false
     }
 
     /// Chooses the seed, and returns the rights of the user unless they allow everything.

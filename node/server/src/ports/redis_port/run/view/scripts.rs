@@ -14,8 +14,9 @@ use std::sync::Arc;
 
 use kelp_state::StateView;
 
+use super::View;
 use super::cached_reads::Site;
-use super::{View, take_view};
+use super::on_task::take_view;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::{Call, needs_proposal};
 use crate::ports::redis_port::mark::Mark;
@@ -58,7 +59,8 @@ impl View {
                 database: call.database,
                 trial,
             };
-            self.cached_reads
+            self.reader
+                .cached_reads
                 .execute(
                     site,
                     &parts.connection.login,
@@ -75,7 +77,7 @@ impl View {
                 propose_alone(parts, mark, call);
             }
             Some(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
-                parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
+                parts.replies.recorder.activity.lookups += self.reader.cached_reads.lookups;
                 parts.context.port.access.log_script_refusals(&outcome);
                 parts.answer(mark, Ok(outcome.reply));
             }

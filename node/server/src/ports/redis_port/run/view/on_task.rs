@@ -1,0 +1,274 @@
+//! Answers reads on the connection's task, if they are small and their data is in memory.
+//!
+//! A read that nothing is in flight before, and that has the view of its pass, is answered while it
+//! is parsed: it gets no reply slot and no place in the lane. Any other read comes here when the
+//! lane has its view.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use kelp_redis::command::Command;
+use kelp_redis::route::Route;
+use kelp_redis::table::Flag;
+use kelp_redis::{Lookups, Reply, Request};
+use kelp_state::{NotCached, StateError, StateView};
+use kelp_wire::RespEncoder;
+
+use super::cached_reads::{CachedReads, LoadedArguments, Site};
+use super::served;
+use crate::observe::{CommandResult, RequestKind};
+use crate::ports::connections::disk_read::ReadClass;
+use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::plan::Reading;
+use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value};
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::replies::recorder::Finished;
+use crate::ports::redis_port::run::incoming::Incoming;
+use crate::ports::redis_port::run::parts::{Parts, TURN_WORK_MAX};
+
+/// The work of a GET besides its reply, as its handler would be charged.
+const GET_WORK: u64 = 400;
+
+pub(super) struct TaskReader {
+    pub(super) cached_reads: CachedReads,
+    loaded: LoadedArguments,
+}
+
+/// What has become of a read on the connection's task.
+pub(super) enum Attempt {
+    Answered,
+    /// It has met a key whose deadline has passed.
+    Overdue,
+    NeedsThread(ReadClass),
+}
+
+impl TaskReader {
+    pub(super) fn new(context: &RedisContext) -> Self {
+        Self {
+            cached_reads: CachedReads::new(context),
+            loaded: LoadedArguments::default(),
+        }
+    }
+
+    /// Returns whether it has answered a read without a reply slot. If not, nothing has happened.
+    #[inline]
+    pub(super) fn answer_while_parsed(
+        &mut self,
+        parts: &mut Parts,
+        reading: Reading,
+        incoming: &Incoming<'_, '_>,
+    ) -> bool {
+        let is_answered = match reading {
+            Reading::Get => needs_no_slot(parts) && append_value(parts, incoming.arguments.first()),
+            Reading::Handler => self.append_reply(parts, incoming),
+            Reading::Size | Reading::Keys | Reading::Scan => false,
+        };
+        if is_answered {
+            count_answered(parts, incoming.command);
+        }
+        is_answered
+    }
+
+    /// Tries a read that has its view and has passed its checks. A GET that needs its handler becomes
+    /// a request.
+    #[inline]
+    pub(super) fn answer(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        read: &mut Read,
+        view: &StateView,
+    ) -> Attempt {
+        match read {
+            Read::Get(database, key) => {
+                if let Some(reply) = cached_value(view, *database, key)
+                    && parts.replies.has_memory_for(&reply)
+                {
+                    parts.replies.recorder.activity.lookups +=
+                        Lookups::one(!matches!(reply, Reply::Null));
+                    parts.answer(mark, Ok(reply));
+                    return Attempt::Answered;
+                }
+                let call = Arc::new(Call {
+                    database: *database,
+                    request: Request::command(
+                        vec!["get".into(), std::mem::take(key)],
+                        mark.version,
+                    ),
+                    credential: parts.connection.login.gate.actor().credential,
+                    number: None,
+                });
+                let attempt = self.answer_request(parts, mark, &call, view);
+                *read = Read::Request(call);
+                attempt
+            }
+            Read::Request(call) => self.answer_request(parts, mark, call, view),
+            Read::Scan(database, job) => answer_scan(parts, mark, *database, job, view),
+            Read::Keys(..) => Attempt::NeedsThread(ReadClass::Walk),
+            Read::Size(_) => Attempt::NeedsThread(ReadClass::Unknown),
+        }
+    }
+
+    /// Like [`append_value`], with the command's handler.
+    #[inline(never)]
+    fn append_reply(&mut self, parts: &mut Parts, incoming: &Incoming<'_, '_>) -> bool {
+        // A longer command would exceed the budget, and is not worth a copy.
+        let is_short = (incoming.bytes as u64) < TURN_WORK_MAX / 8;
+        if !(is_short && incoming.command.has(Flag::ReadOnly) && needs_no_slot(parts)) {
+            return false;
+        }
+        let Some(view) = parts.pass.view() else {
+            return false;
+        };
+        let site = Site {
+            view,
+            slot: parts.replies.slots.next_reply(),
+            database: parts.connection.database,
+            trial: None,
+        };
+        let arguments = self.loaded.load(incoming.arguments, incoming.bytes);
+        let is_appended = self.cached_reads.append_reply(
+            &site,
+            (incoming.command, arguments, parts.connection.version),
+            &parts.connection.login,
+            &mut parts.time_slice,
+            &mut parts.replies,
+        );
+        self.loaded.unload(incoming.bytes);
+        is_appended
+    }
+
+    fn answer_request(
+        &mut self,
+        parts: &mut Parts,
+        mark: Mark,
+        call: &Call,
+        view: &StateView,
+    ) -> Attempt {
+        let site = Site {
+            view,
+            slot: mark.slot,
+            database: call.database,
+            trial: None,
+        };
+        let (login, slots) = (&parts.connection.login, &parts.replies.slots);
+        // The next reply is encoded straight into the output.
+        if mark.slot == slots.next_reply()
+            && !slots.is_silent(mark.slot)
+            && let Some(command) = mark.command
+            && command.route == Route::View
+            && command.has(Flag::ReadOnly)
+            && self.cached_reads.append_reply(
+                &site,
+                (command, &call.request.commands[0], mark.version),
+                login,
+                &mut parts.time_slice,
+                &mut parts.replies,
+            )
+        {
+            parts.answer_copy(mark, &[]);
+            return Attempt::Answered;
+        }
+        match self
+            .cached_reads
+            .execute(site, login, &mut parts.time_slice, &call.request)
+        {
+            Ok(outcome) if outcome.saw_overdue => Attempt::Overdue,
+            Ok(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
+                parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
+                parts.answer(mark, Ok(outcome.reply));
+                Attempt::Answered
+            }
+            Err(NotCached::TooLong) if !mark.command.is_some_and(Command::is_get) => {
+                Attempt::NeedsThread(ReadClass::Long)
+            }
+            _ => Attempt::NeedsThread(ReadClass::Unknown),
+        }
+    }
+}
+
+fn answer_scan(
+    parts: &mut Parts,
+    mark: Mark,
+    database: u8,
+    job: &ScanJob,
+    view: &StateView,
+) -> Attempt {
+    let (rights, mut reply) = (parts.connection.login.checked_rights(), BytesMut::new());
+    let mut encoder = RespEncoder::new(&mut reply, mark.version);
+    let result = job.serve(database, view, rights, Access::Memory, &mut encoder);
+    match result.transpose() {
+        Some(Err(StateError::Overdue)) => Attempt::Overdue,
+        Some(result) if reply.len() <= parts.replies.memory.reply_bytes_free() => {
+            served(
+                parts,
+                mark,
+                result.map(|status| ServedRead { status, reply }),
+            );
+            Attempt::Answered
+        }
+        _ => Attempt::NeedsThread(ReadClass::Unknown),
+    }
+}
+
+/// Appends the reply to a GET to the output, and returns true, if its value is in memory.
+#[inline]
+fn append_value(parts: &mut Parts, key: &[u8]) -> bool {
+    let (view, database) = (parts.pass.view(), parts.connection.database);
+    let Some(reply) = view.and_then(|view| cached_value(view, database, key)) else {
+        return false;
+    };
+    parts.time_slice.add(GET_WORK);
+    let replies = &mut parts.replies;
+    if !replies.has_memory_for(&reply) {
+        return false;
+    }
+    replies.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
+    reply.encode_into(parts.connection.version, &mut replies.memory.output.bytes);
+    true
+}
+
+/// Whether a read needs no reply slot: for its order, for CLIENT REPLY or for SLOWLOG.
+#[inline]
+fn needs_no_slot(parts: &mut Parts) -> bool {
+    let Replies { slots, memory, .. } = &parts.replies;
+    slots.len() == 0
+        && slots.is_on()
+        && memory.may_serve()
+        && !parts.facts().is_observed
+        && take_view(parts)
+}
+
+/// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on which
+/// the rights and slots that were checked still hold.
+#[inline]
+pub(super) fn take_view(parts: &mut Parts) -> bool {
+    // A view must be newer than the registration of the keys that a client tracks.
+    !parts.connection.recipient.tracking.is_on()
+        && (parts.pass.view().is_some() || take_new_view(parts))
+}
+
+#[inline(never)]
+fn take_new_view(parts: &mut Parts) -> bool {
+    let has_slots = parts.pass.take_view(&parts.context);
+    // Later commands use the view too, so the table is followed even if the slots have changed.
+    parts.pass.view().is_some() && !parts.connection.follow_table(&mut parts.replies) && has_slots
+}
+
+/// Accounts for a read that has no slot, and whose reply is in the output.
+#[inline]
+fn count_answered(parts: &mut Parts, command: &'static Command) {
+    let started = parts.now();
+    parts.replies.slots.skip();
+    parts.pass.note_answered(command);
+    let finished = Finished {
+        command: Some(command.index),
+        kind: RequestKind::Read,
+        result: CommandResult::Success,
+        started,
+    };
+    parts.replies.recorder.count(&parts.context, finished);
+}
