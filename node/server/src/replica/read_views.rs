@@ -28,7 +28,7 @@ const REFUSAL_TIME: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// A command that changes nothing, at any feature version.
-const NO_CHANGE: Operation = Operation::RaiseFeatures { version: 1 };
+pub(super) const NO_CHANGE: Operation = Operation::RaiseFeatures { version: 1 };
 
 /// What the reads that wait for the clock share.
 #[derive(Default)]

@@ -212,14 +212,12 @@ impl Log {
             };
         }
         let is_disk_full = parts.facts().admission.full_disk.is_some();
-        let (command, sent, database) = (
-            incoming.command,
-            incoming.arguments.sent,
-            parts.connection.database,
-        );
+        let (command, sent) = (incoming.command, incoming.arguments.sent);
+        let database = parts.connection.database;
         self.encoded.clear();
         Request::encode_command(sent.from(0), mark.version, is_disk_full, &mut self.encoded);
-        (self.slot, mark.wait) = (Some(mark.slot), wait);
+        self.slot = Some(mark.slot);
+        mark.wait = wait;
         let footprint = self.footprint_of(
             parts,
             database,

@@ -204,7 +204,7 @@ impl Relay {
 
     /// Takes a command that this shard has refused: relays it, or replies with the place of `target`.
     pub(crate) fn redirect(&mut self, parts: &mut Parts, mark: Mark, target: Target) {
-        if self.follow_slot(parts, mark, target).is_some() {
+        if self.follow_slot(parts, mark, target) {
             return;
         }
         let (context, coverage) = (Arc::clone(&parts.context), parts.connection.coverage());
@@ -269,15 +269,19 @@ impl Relay {
     }
 
     /// Sends a command that this shard has refused to the owner of `target`, if it was kept.
-    fn follow_slot(&mut self, parts: &mut Parts, mark: Mark, target: Target) -> Option<()> {
-        let Kept { call, queue, .. } = *self.kept.take_if(|kept| kept.slot == mark.slot)?;
-        let command = mark.command?;
+    /// Returns whether it has.
+    fn follow_slot(&mut self, parts: &mut Parts, mark: Mark, target: Target) -> bool {
+        let kept = self.kept.take_if(|kept| kept.slot == mark.slot);
+        let Some((kept, command)) = kept.zip(mark.command) else {
+            return false;
+        };
+        let Kept { call, queue, .. } = *kept;
         if parts.connection.numbers.is_some() {
             turn_back(parts, mark, target);
         } else if command.is_exec() {
             exec_elsewhere(parts, mark, &call, queue, target, None);
         } else if starts_now(command, &call.request.commands[0]) {
-            return None;
+            return false;
         } else if command.route == WATCH {
             watch_elsewhere(parts, mark, call, target);
         } else if is_spread(call.database, command, &call.request.commands[0]) {
@@ -285,7 +289,7 @@ impl Relay {
         } else {
             self.send_elsewhere(parts, mark, command, call, target, None);
         }
-        Some(())
+        true
     }
 
     fn send_elsewhere(

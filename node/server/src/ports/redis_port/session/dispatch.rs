@@ -15,6 +15,16 @@ use crate::ports::redis_port::run::incoming::Incoming;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::run::relay::{Admitted, take_preamble};
 
+/// Whether the session has taken a command that has passed its check of rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub(super) enum Taken {
+    /// It has started, waits in its reply slot, or was refused.
+    Yes,
+    /// It must be presented again.
+    Later,
+}
+
 /// The row of a command's name, if clients may call it.
 #[inline]
 pub(super) fn row_of(sent: RespArguments<'_>) -> Option<&'static Command> {
@@ -55,7 +65,7 @@ fn command(
         parts.context.metrics.failed(Status::BadRequest);
         return Some(Flow::Close);
     }
-    if found.is_none() && take_preamble(parts, name, sent).is_some() {
+    if found.is_none() && take_preamble(parts, name, sent) {
         return Some(Flow::Continue);
     }
     let allowed = if parts.connection.is_sentinel()
@@ -70,12 +80,12 @@ fn command(
         rights::allow(parts, &mut found, arguments)?
     };
     match allowed {
-        Ok(command) => start(
-            runners,
-            parts,
-            &mut Incoming::new(command, arguments, bytes),
-            Passed::Nothing,
-        )?,
+        Ok(command) => {
+            let incoming = &mut Incoming::new(command, arguments, bytes);
+            if start(runners, parts, incoming, Passed::Nothing) == Taken::Later {
+                return None;
+            }
+        }
         Err(failure) => {
             let mark = parts.open(found, sent, bytes);
             parts.reject(mark, failure);
@@ -85,14 +95,14 @@ fn command(
     Some(Flow::Continue)
 }
 
-/// Plans a command and starts it. `None`: it must be presented again, so nothing before the order's
+/// Plans a command and starts it. It may have to be presented again, so nothing before the order's
 /// answer opens a slot or counts the command.
 pub(super) fn start(
     runners: &mut Runners,
     parts: &mut Parts,
     incoming: &mut Incoming<'_, '_>,
     passed: Passed,
-) -> Option<()> {
+) -> Taken {
     let facts = parts
         .connection
         .facts(parts.pass.facts(&parts.context), passed);
@@ -112,15 +122,15 @@ pub(super) fn start(
         // Before the record: it may turn EVALSHA into the EVAL that is executed.
         match runners.relay.admit(parts, plan, incoming) {
             Admitted::Yes => {}
-            Admitted::Later => return None,
-            Admitted::Refused => return Some(()),
+            Admitted::Later => return Taken::Later,
+            Admitted::Refused => return Taken::Yes,
         }
     } else if !parts.order.admits(Turn::Pipelined, &parts.replies.slots) {
-        return None;
+        return Taken::Later;
     }
     record(parts, plan, incoming);
     runners.start(parts, plan, incoming);
     // Only now: EXEC registers the keys of its commands while it starts.
     parts.connection.forget_caching(incoming.command);
-    Some(())
+    Taken::Yes
 }

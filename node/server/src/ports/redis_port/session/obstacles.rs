@@ -9,7 +9,7 @@ use kelp_redis::table::Flag;
 use kelp_state::shard::{Coverage, Served, Target};
 use tokio::sync::oneshot;
 
-use super::dispatch;
+use super::dispatch::{self, Taken};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
@@ -25,14 +25,13 @@ use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::shard::decided_owner;
 use crate::ports::shard::Owner;
 
-/// `None`: the command must be presented again.
 #[cold]
 pub(super) fn meet(
     runners: &mut Runners,
     parts: &mut Parts,
     incoming: &mut Incoming<'_, '_>,
     obstacle: Obstacle,
-) -> Option<()> {
+) -> Taken {
     let failure = match obstacle {
         Obstacle::Refused(failure) => failure,
         Obstacle::CrossSlot(violation) => {
@@ -46,10 +45,9 @@ pub(super) fn meet(
             }
         }
         Obstacle::NotServed(..) | Obstacle::Paused => {
-            parts
-                .order
-                .admits(Turn::Alone, &parts.replies.slots)
-                .then_some(())?;
+            if !parts.order.admits(Turn::Alone, &parts.replies.slots) {
+                return Taken::Later;
+            }
             let (mark, words) = (incoming.open(parts), incoming.arguments.take_words());
             match obstacle {
                 Obstacle::NotServed(served, target) => {
@@ -57,12 +55,12 @@ pub(super) fn meet(
                 }
                 _ => wait_for_pause(parts, mark, incoming.command, words),
             }
-            return Some(());
+            return Taken::Yes;
         }
     };
     let mark = incoming.open(parts);
     parts.reject(mark, failure);
-    Some(())
+    Taken::Yes
 }
 
 /// If the client leaves or the node stops meanwhile, the command is not executed.
@@ -175,7 +173,11 @@ fn plan_again(parts: &mut Parts, mut mark: Mark, words: Vec<Bytes>, passed: Pass
                 dispatch::start(runners, parts, &mut incoming, passed)
             })
         };
-        copy_step(mark.bytes, start)
-            .expect("all earlier commands are answered, so no batch is open");
+        let taken = copy_step(mark.bytes, start);
+        assert_eq!(
+            taken,
+            Taken::Yes,
+            "a batch is open although all earlier commands are answered"
+        );
     }));
 }

@@ -8,27 +8,23 @@ use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::relay::preamble::{self, Preamble};
 use crate::ports::redis_port::run::parts::Parts;
 
-/// Takes the [`Preamble`] of another node, which has no reply.
+/// Takes the [`Preamble`] of another node, which has no reply. Returns false for any other command.
 #[cold]
-pub(crate) fn take_preamble(
-    parts: &mut Parts,
-    name: &[u8],
-    arguments: RespArguments<'_>,
-) -> Option<()> {
+pub(crate) fn take_preamble(parts: &mut Parts, name: &[u8], arguments: RespArguments<'_>) -> bool {
     let connection = &mut parts.connection;
     let argument = arguments
         .get(1)
         .filter(|_| connection.hops > 0 && name == preamble::NAME);
-    let preamble = Preamble::decode(argument?)?;
-    (connection.database, connection.version) = (preamble.database, preamble.version);
+    let Some(preamble) = argument.and_then(Preamble::decode) else {
+        return false;
+    };
+    connection.database = preamble.database;
+    connection.version = preamble.version;
     connection.numbers = preamble
         .numbers(parts.replies.slots.next_slot())
         .map(Box::new);
     connection.client.details().no_touch = preamble.is_no_touch;
-    if preamble.is_transaction {
-        connection.transaction.begin().ok()?;
-    }
-    Some(())
+    !preamble.is_transaction || connection.transaction.begin().is_ok()
 }
 
 /// Ends a numbered round at a command of another shard. Nothing behind it has been parsed.
