@@ -10,10 +10,15 @@ use kelp_redis::arguments::integer;
 use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
+use super::connection::Connection;
+use super::mark::Mark;
 use super::node::clients::Delivery;
 use super::node::cluster::division::notified_slots;
+use super::read::Read;
+use super::replies::Replies;
 use super::run::parts::Parts;
 use crate::ports::connections::SMALL_REPLY_BYTES;
+use crate::ports::connections::lane::Lane;
 
 /// A client that stays this far behind for this long is closed, as in Redis.
 const BEHIND_BYTES: usize = 8 << 20;
@@ -40,12 +45,15 @@ impl Messages {
         let may_block = parts.order.may_block(&parts.replies.slots);
         let is_blocked = parts.connection.blocked.is_some();
         if ((parts.order.is_exclusive() || may_block) && !is_blocked)
-            || self.holds_invalidations(parts)
+            || self.holds_invalidations(&parts.connection, &parts.lane)
         {
             return;
         }
-        while self.are_waiting && parts.replies.memory.may_serve() && may_copy_next(parts) {
-            self.are_waiting = send_next(parts, is_blocked);
+        while self.are_waiting
+            && parts.replies.memory.may_serve()
+            && may_copy_next(&parts.connection, &parts.replies)
+        {
+            self.are_waiting = send_next(&mut parts.connection, &mut parts.replies, is_blocked);
         }
         if parts.connection.client.inbox_bytes() < BEHIND_BYTES {
             self.behind_since = None;
@@ -58,21 +66,23 @@ impl Messages {
     }
 
     /// With NOLOOP, invalidations wait until the revisions of the connection's writes are known.
-    pub(super) fn holds_invalidations(&self, parts: &Parts) -> bool {
-        self.are_waiting
-            && parts.lane.is_writing()
-            && parts.connection.recipient.tracking.is_no_loop()
+    pub(super) fn holds_invalidations(
+        &self,
+        connection: &Connection,
+        lane: &Lane<Mark, Read>,
+    ) -> bool {
+        self.are_waiting && lane.is_writing() && connection.recipient.tracking.is_no_loop()
     }
 }
 
 /// Sends the queued messages ahead of the running command, which ends subscriptions.
-pub(super) fn send_messages_first(parts: &mut Parts) {
-    let end = parts.replies.memory.output.len() + parts.connection.client.inbox_bytes();
-    while parts.replies.memory.output.len() < end {
-        if !may_copy_next(parts) {
-            return parts.connection.client.kill_as_slow();
+pub(super) fn send_messages_first(connection: &mut Connection, replies: &mut Replies) {
+    let end = replies.memory.output.len() + connection.client.inbox_bytes();
+    while replies.memory.output.len() < end {
+        if !may_copy_next(connection, replies) {
+            return connection.client.kill_as_slow();
         }
-        if !send_next(parts, true) {
+        if !send_next(connection, replies, true) {
             return;
         }
     }
@@ -80,17 +90,17 @@ pub(super) fn send_messages_first(parts: &mut Parts) {
 
 /// Whether a message is a keyspace notification that another node delivers, or that names a key
 /// which the user may not read.
-fn is_for_others(parts: &Parts, message: &Reply) -> bool {
+fn is_for_others(connection: &Connection, message: &Reply) -> bool {
     notified_key(message).is_some_and(|(database, key)| {
-        !parts.connection.login.may_read(database, key)
-            || (parts.connection.is_cluster() && !is_notified_here(parts, key))
+        !connection.login.may_read(database, key)
+            || (connection.is_cluster() && !is_notified_here(connection, key))
     })
 }
 
 /// Closes a client that may not listen at the node which has the key now.
-fn is_notified_here(parts: &Parts, key: &[u8]) -> bool {
-    let client = &parts.connection.client;
-    let Some(slots) = notified_slots(&parts.context, client) else {
+fn is_notified_here(connection: &Connection, key: &[u8]) -> bool {
+    let client = &connection.client;
+    let Some(slots) = notified_slots(&connection.context, client) else {
         client.kill();
         return false;
     };
@@ -98,42 +108,40 @@ fn is_notified_here(parts: &Parts, key: &[u8]) -> bool {
 }
 
 /// Whether the next message may be copied to the output.
-fn may_copy_next(parts: &Parts) -> bool {
-    !parts.replies.memory.is_overflowing()
-        || parts.connection.client.next_delivery_bytes() <= SHORT_MESSAGE_BYTES
+fn may_copy_next(connection: &Connection, replies: &Replies) -> bool {
+    !replies.memory.is_overflowing()
+        || connection.client.next_delivery_bytes() <= SHORT_MESSAGE_BYTES
 }
 
 /// Returns false if there is none.
-fn send_next(parts: &mut Parts, goes_first: bool) -> bool {
-    let delivery = parts.connection.client.next_delivery();
-    if parts.connection.follow_table(&mut parts.replies) && parts.connection.client.is_quitting() {
+fn send_next(connection: &mut Connection, replies: &mut Replies, goes_first: bool) -> bool {
+    let delivery = connection.client.next_delivery();
+    if connection.follow_table(replies) && connection.client.is_quitting() {
         // The user may just have lost the right to this message.
         return false;
     }
-    let (login, version) = (&parts.connection.login, parts.connection.version);
+    let (login, version) = (&connection.login, connection.version);
     let made = match delivery {
         None => return false,
-        Some(Delivery::Message(message)) if is_for_others(parts, &message) => None,
+        Some(Delivery::Message(message)) if is_for_others(connection, &message) => None,
         Some(Delivery::Message(message)) => {
-            push(parts, &message, goes_first);
+            push(connection, replies, &message, goes_first);
             None
         }
         Some(Delivery::Invalidation(keys, revision)) => {
             let keys = keys.map_or(Reply::Null, Reply::bulks);
-            parts
-                .connection
+            connection
                 .recipient
                 .route_invalidation(keys, revision, login, version)
         }
-        Some(Delivery::Change(key, revision)) => parts
-            .connection
+        Some(Delivery::Change(key, revision)) => connection
             .recipient
             .route_change(key, revision, login, version),
         // It has subscribed since the redirect. The sender drops its cache when it is closed.
         Some(Delivery::Redirected(_, sender))
-            if parts.connection.recipient.mistakes_invalidations(version) =>
+            if connection.recipient.mistakes_invalidations(version) =>
         {
-            if let Some(sender) = parts.context.registry().clients.get(sender) {
+            if let Some(sender) = connection.context.registry().clients.get(sender) {
                 tracing::warn!(
                     client = sender.id,
                     "closing a Redis client: it redirects invalidations to a subscriber of Sentinel's events"
@@ -142,23 +150,22 @@ fn send_next(parts: &mut Parts, goes_first: bool) -> bool {
             }
             None
         }
-        Some(Delivery::Redirected(keys, _)) => parts
-            .connection
-            .recipient
-            .invalidation(keys, login, version),
+        Some(Delivery::Redirected(keys, _)) => {
+            connection.recipient.invalidation(keys, login, version)
+        }
     };
     if let Some(message) = made {
-        push(parts, &message, goes_first);
+        push(connection, replies, &message, goes_first);
     }
     true
 }
 
-fn push(parts: &mut Parts, message: &Reply, goes_first: bool) {
-    let version = parts.connection.version;
-    if goes_first || parts.replies.slots.len() == 0 {
-        message.encode_into(version, &mut parts.replies.memory.output.bytes);
+fn push(connection: &Connection, replies: &mut Replies, message: &Reply, goes_first: bool) {
+    let version = connection.version;
+    if goes_first || replies.slots.len() == 0 {
+        message.encode_into(version, &mut replies.memory.output.bytes);
     } else {
-        parts.replies.push(message, version);
+        replies.push(message, version);
     }
 }
 

@@ -17,19 +17,25 @@ use super::arguments::Arguments;
 use super::connection::Connection;
 use super::connection::login::Login;
 use super::node::clients::Client;
+use super::pass::Pass;
 use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;
-use super::run::parts::Parts;
 use super::slot_use;
 use super::state::Queued;
 use crate::ports::admission::{bulk_delete, deletes_much};
 use crate::ports::shard::{Locality, is_flush};
 
 #[inline]
-pub(super) fn record(parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
+pub(super) fn record(
+    connection: &Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    plan: Plan,
+    incoming: &mut Incoming<'_, '_>,
+) {
     let (command, arguments) = (incoming.command, &*incoming.arguments);
-    let (connection, facts) = (&parts.connection, parts.pass.facts(&parts.context));
+    let facts = pass.facts(&connection.context);
     if deletes_much(command, arguments.sent.len() - 1) || command.is(Property::WrapsCommand) {
         incoming.is_major = audit_planned(connection, plan, command, arguments.words());
     }
@@ -37,7 +43,7 @@ pub(super) fn record(parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, 
     if facts.is_observed {
         let Replies {
             recorder, slots, ..
-        } = &mut parts.replies;
+        } = replies;
         let slot = incoming.mark.map_or(slots.next_slot(), |mark| mark.slot);
         recorder.observe(connection, slots, slot, command, arguments.words());
     }
@@ -51,10 +57,10 @@ pub(super) fn record(parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, 
         connection.recipient.track(command, arguments.words());
     }
     if facts.checks_slots {
-        slot_use::check(parts, command, arguments);
+        slot_use::check(connection, replies, pass, command, arguments);
     }
-    if parts.replies.recorder.slot_use.sampler.is_due() {
-        slot_use::sample(parts, command, arguments);
+    if replies.recorder.slot_use.sampler.is_due() {
+        slot_use::sample(connection, replies, command, arguments);
     }
 }
 

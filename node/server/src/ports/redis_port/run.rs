@@ -180,8 +180,8 @@ impl Runners {
             Place::Immediate => node::answer_at_once(parts, mark, command, words),
             Place::Script => {
                 let mut call = parts.connection.single_call(words);
-                let observers = Observers::of(parts, [command].into_iter());
-                match observers.and_then(|own| own.ask(parts, &mut call)) {
+                let observers = Observers::of(&parts.connection, [command].into_iter());
+                match observers.and_then(|own| own.ask(&parts.connection, &mut call)) {
                     Some(observers) => observers.run(parts, mark, call),
                     None if parts.context.writing_scripts.contains(&call) => {
                         self.log.propose(parts, mark, call);
@@ -195,8 +195,8 @@ impl Runners {
             Place::Staged => self.staged.start(parts, mark, words),
             Place::Task(work) => task::start(parts, mark, work, command, words),
             Place::Shard(target) => {
-                if let Some(observers) = Observers::of(parts, [command].into_iter()) {
-                    observers.note_unknown(parts);
+                if let Some(observers) = Observers::of(&parts.connection, [command].into_iter()) {
+                    observers.note_unknown(&parts.connection);
                 }
                 self.relay.start(parts, mark, command, words, target);
             }

@@ -96,7 +96,10 @@ impl ProtocolSession for Session {
 
     #[inline]
     fn sendable_bytes_max(&self) -> usize {
-        self.runners.log.pops.probed_bytes_max(&self.parts)
+        self.runners
+            .log
+            .pops
+            .probed_bytes_max(&self.parts.connection, &self.parts.replies)
     }
 
     fn needs_open_client(&self) -> bool {
@@ -105,7 +108,10 @@ impl ProtocolSession for Session {
 
     fn output_sent(&mut self, bytes: usize) {
         self.parts.context.metrics.activity.add_output(bytes);
-        self.runners.log.pops.note_sent(&mut self.parts, bytes);
+        self.runners
+            .log
+            .pops
+            .note_sent(&self.parts.connection, &mut self.parts.replies, bytes);
         if self.runners.node.rdb.is_waiting() {
             self.parts.connection.client.wake();
         }
@@ -114,7 +120,9 @@ impl ProtocolSession for Session {
     #[inline]
     fn input_begins(&mut self) {
         self.parts.end_failed_pipeline();
-        self.runners.relay.input_begins(&self.parts);
+        self.runners
+            .relay
+            .input_begins(&self.parts.context, &self.parts.replies);
     }
 
     fn is_greeted(&self) -> bool {
@@ -142,7 +150,9 @@ impl ProtocolSession for Session {
         order.accepts_input(slots)
             && !self.has_used_turn()
             && !self.parts.connection.client.is_quitting()
-            && !self.messages.holds_invalidations(&self.parts)
+            && !self
+                .messages
+                .holds_invalidations(&self.parts.connection, &self.parts.lane)
             && has_capacity()
     }
 
@@ -222,7 +232,10 @@ impl ProtocolSession for Session {
             return sizes::skip_oversized(parts, &mut self.oversized, input);
         }
         if guard::is_binary(input) && parts.replies.slots.is_unused() {
-            guard::note_wrong_protocol(parts, &"it speaks the protocol of the client port");
+            guard::note_wrong_protocol(
+                &parts.connection,
+                &"it speaks the protocol of the client port",
+            );
             parts.closing_message(Failure::of(guard::BINARY));
             return Frame::Broken;
         }
@@ -244,7 +257,7 @@ impl ProtocolSession for Session {
                 }
                 Frame::Taken { bytes, flow }
             }
-            step if sizes::is_oversized(parts, &step) => {
+            step if sizes::is_oversized(&parts.context, &step) => {
                 let frame = sizes::begin_oversized(parts, &mut self.oversized, &step, input);
                 let frame = frame.unwrap_or_else(|limits| {
                     self.parser = RespParser::new(limits);
@@ -256,10 +269,10 @@ impl ProtocolSession for Session {
             Ok(RespStep::Incomplete { needed })
                 if needed > UNAUTHENTICATED_BYTES_MAX && !parts.connection.login.is_complete() =>
             {
-                sizes::refuse_long_command(parts, needed)
+                sizes::refuse_long_command(&mut parts.connection, &mut parts.replies, needed)
             }
             Ok(RespStep::Incomplete { needed }) => Frame::Incomplete { needed },
-            Err(error) => guard::refuse_malformed(parts, error),
+            Err(error) => guard::refuse_malformed(&parts.connection, &mut parts.replies, error),
         }
     }
 
@@ -303,7 +316,9 @@ impl ProtocolSession for Session {
         let next_reply = parts.replies.slots.next_reply();
         self.runners.advance(parts);
         // Only now, because any step before may add to the group.
-        self.runners.log.end_pass(parts);
+        self.runners
+            .log
+            .end_pass(&parts.connection, &mut parts.lane);
         self.messages.send(parts);
         if parts.replies.slots.next_reply() != next_reply && parts.replies.memory.output.is_empty()
         {
@@ -333,7 +348,10 @@ impl ProtocolSession for Session {
         if !parts.replies.memory.output.is_empty() {
             parts.lane.wait_for_client(now);
         }
-        self.runners.log.pops.check(parts, now);
+        self.runners
+            .log
+            .pops
+            .check(&parts.connection, &parts.replies, now);
         if parts.lane.is_held() || parts.lane.is_behind_reads() {
             // Its wait has a limit of its own, and must not shorten the time for its commit.
             parts.replies.clock.restart(now);
@@ -399,6 +417,10 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.parts.count_closed_in_outage();
-        self.runners.log.pops.abandon(&mut self.parts);
+        self.runners.log.pops.abandon(
+            &mut self.parts.connection,
+            &mut self.parts.lane,
+            &mut self.parts.replies,
+        );
     }
 }

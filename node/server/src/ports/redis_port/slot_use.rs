@@ -13,7 +13,8 @@ use kelp_state::shard::Target;
 use super::RedisContext;
 use super::arguments::Arguments;
 use super::connection::Connection;
-use super::run::parts::Parts;
+use super::pass::Pass;
+use super::replies::Replies;
 use crate::replica::shard::RequestSampler;
 
 /// Half of the shortest check.
@@ -31,10 +32,15 @@ pub(crate) struct SlotUse {
 }
 
 #[cold]
-pub(super) fn sample(parts: &mut Parts, command: &Command, arguments: &Arguments<'_>) {
-    let requests = &parts.context.replica().shards.requests;
-    let sampler = &mut parts.replies.recorder.slot_use.sampler;
-    match first_key(&parts.connection, command, arguments) {
+pub(super) fn sample(
+    connection: &Connection,
+    replies: &mut Replies,
+    command: &Command,
+    arguments: &Arguments<'_>,
+) {
+    let requests = &connection.context.replica().shards.requests;
+    let sampler = &mut replies.recorder.slot_use.sampler;
+    match first_key(connection, command, arguments) {
         None => sampler.add(requests, 0, &[]),
         Some((database, key)) if matches!(command.keys, Keys::OneKey) => {
             sampler.add(requests, database, &[key]);
@@ -49,24 +55,27 @@ pub(super) fn sample(parts: &mut Parts, command: &Command, arguments: &Arguments
 
 /// Notes a command, if a check runs.
 #[inline(never)]
-pub(super) fn check(parts: &mut Parts, command: &Command, arguments: &Arguments<'_>) {
-    let (replica, connection) = (parts.context.replica(), &parts.connection);
+pub(super) fn check(
+    connection: &Connection,
+    replies: &mut Replies,
+    pass: &Pass,
+    command: &Command,
+    arguments: &Arguments<'_>,
+) {
+    let replica = connection.context.replica();
     let check = replica.raft.slot_guard().running_check();
     // A cluster client sends each key to its shard.
     let Some(check) = check.filter(|_| !connection.is_cluster() && connection.hops == 0) else {
         return;
     };
-    let (affected, own) = (
-        &replica.shards.affected,
-        &mut parts.replies.recorder.slot_use,
-    );
+    let (affected, own) = (&replica.shards.affected, &mut replies.recorder.slot_use);
     if connection.recipient.tracking.is_on() {
         affected.add_caching_client(check, connection.login.caller.address());
     }
-    if !own.has_more && parts.replies.slots.len() == 0 {
+    if !own.has_more && replies.slots.len() == 0 {
         (own.shard, own.is_counted) = (None, false);
     }
-    own.has_more = parts.pass.has_more_input();
+    own.has_more = pass.has_more_input();
     if !own.is_counted
         && let Some((database, key)) = first_key(connection, command, arguments)
     {

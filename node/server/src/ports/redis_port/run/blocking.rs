@@ -35,9 +35,11 @@ use crate::ports::redis_port::connection::{Input, blocking_bytes};
 use crate::ports::redis_port::copies::{known_copies, wait_for_copies};
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::order::Order;
 use crate::ports::redis_port::order::{RunKey, Turn};
 use crate::ports::redis_port::pops::PutBack;
 use crate::ports::redis_port::relay::Relayed;
+use crate::ports::redis_port::run::parts::turns::Step;
 use crate::ports::redis_port::state::Supply;
 
 /// A supply fails if its push is refused, or if apply defers the pop and another client is faster.
@@ -98,11 +100,9 @@ impl Blocking {
 
     /// Call it after each command, which was the first `bytes` of `input`.
     #[inline]
-    pub(crate) fn end_command(&mut self, parts: &mut Parts, input: &[u8], bytes: usize) {
+    pub(crate) fn end_command(&mut self, order: &mut Order<Step>, input: &[u8], bytes: usize) {
         let may_block = std::mem::take(&mut self.may_block);
-        parts
-            .order
-            .expect_copy(may_block && input[bytes..].starts_with(&input[..bytes]));
+        order.expect_copy(may_block && input[bytes..].starts_with(&input[..bytes]));
     }
 
     /// Sees the outcome of a blocking command. Returns the command that it answers, if any.

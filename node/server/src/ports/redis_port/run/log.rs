@@ -24,17 +24,23 @@ use super::pops::{Pops, is_pop};
 use super::staged::GROWN;
 use super::task::propose_alone;
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
+use crate::ports::connections::lane::Lane;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::blocking::Offers;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::order::Order;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::plan::Form;
 use crate::ports::redis_port::plan::opcodes::operation_of;
 use crate::ports::redis_port::pops::SentPop;
 use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::run::parts::turns::Step;
 use crate::ports::redis_port::state::{Supplies, Supply};
 use crate::ports::redis_port::steps::stage;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -66,7 +72,7 @@ impl Log {
             Form::Puts => self.set_all(parts, mark, incoming.arguments.sent),
             Form::Deletes => self.delete_all(parts, mark, incoming.arguments.sent),
             Form::Request | Form::Pop => {
-                let keeps_elements = matches!(form, Form::Pop) && is_pop(parts, mark);
+                let keeps_elements = matches!(form, Form::Pop) && is_pop(&parts.replies, mark);
                 self.request(
                     parts,
                     mark,
@@ -83,7 +89,7 @@ impl Log {
 
     /// Sends a request to the log, pipelined with the connection's other commands.
     pub(crate) fn propose(&mut self, parts: &mut Parts, mut mark: Mark, call: Arc<Call>) {
-        if self.has_waiting_message(parts) && may_publish(&call) {
+        if self.has_waiting_message(&parts.order) && may_publish(&call) {
             // Its messages would overtake that one.
             return parts.in_turn(mark, Turn::Alone, move |parts| {
                 hand_to_log(parts, mark, call);
@@ -108,7 +114,10 @@ impl Log {
         }
         let context = Arc::clone(&parts.context);
         let then = move |parts: &mut Parts, result| parts.executed(mark, result);
-        match (status, self.take_repeatable(parts, mark.slot)) {
+        match (
+            status,
+            self.take_repeatable(&parts.connection, &mut parts.replies, mark.slot),
+        ) {
             (ReplyStatus::TryAgain, Some(call)) => {
                 propose_alone(parts, mark, call);
             }
@@ -144,7 +153,7 @@ impl Log {
         mark: Mark,
         call: &Call,
     ) -> Option<Footprint> {
-        let footprint = self.footprint_of(parts, call.database, only_key(mark, call));
+        let footprint = self.footprint_of(&parts.lane, call.database, only_key(mark, call));
         let whole = &call.request;
         if !whole.is_transaction && !whole.reports_revision && mark.bytes <= GROUPED_BYTES_MAX {
             let mut request = self.take_buffer();
@@ -165,12 +174,12 @@ impl Log {
 
     /// Passes the open group to the proposer, and behind it the pops of those who wait for its pushes.
     #[inline]
-    pub(crate) fn end_pass(&mut self, parts: &mut Parts) {
-        parts.lane.submit_group();
+    pub(crate) fn end_pass(&mut self, connection: &Connection, lane: &mut Lane<Mark, Read>) {
+        lane.submit_group();
         if !self.offers.is_empty() {
             let offers = std::mem::take(&mut self.offers);
-            if parts.lane.submit_earlier() {
-                offers.propose_pops(&parts.context);
+            if lane.submit_earlier() {
+                offers.propose_pops(&connection.context);
             }
         }
     }
@@ -201,7 +210,8 @@ impl Log {
     ) {
         let is_direct = mark.bytes <= GROUPED_BYTES_MAX
             && (wait != Wait::Pop || parts.connection.numbers.is_none())
-            && !(incoming.command.is(Property::WrapsCommand) && self.has_waiting_message(parts));
+            && !(incoming.command.is(Property::WrapsCommand)
+                && self.has_waiting_message(&parts.order));
         if !is_direct {
             let call = parts
                 .connection
@@ -219,7 +229,7 @@ impl Log {
         self.slot = Some(mark.slot);
         mark.wait = wait;
         let footprint = self.footprint_of(
-            parts,
+            &parts.lane,
             database,
             sent.get(1).filter(|_| has_only_one_key(command)),
         );
@@ -261,33 +271,33 @@ impl Log {
     }
 
     /// Whether a PUBLISH waits for its turn.
-    fn has_waiting_message(&self, parts: &Parts) -> bool {
-        parts
-            .order
+    fn has_waiting_message(&self, order: &Order<Step>) -> bool {
+        order
             .first_waiting()
             .is_some_and(|first| Some(first) <= self.last_publish)
     }
 
     /// The request of the command in `slot`, if that is still the last one.
-    fn take_repeatable(&self, parts: &mut Parts, slot: u64) -> Option<Arc<Call>> {
-        if self.slot != Some(slot) || !parts.replies.slots.is_last(slot) {
-            return parts.replies.slots.take_repeatable(slot);
+    fn take_repeatable(
+        &self,
+        connection: &Connection,
+        replies: &mut Replies,
+        slot: u64,
+    ) -> Option<Arc<Call>> {
+        if self.slot != Some(slot) || !replies.slots.is_last(slot) {
+            return replies.slots.take_repeatable(slot);
         }
         let request = Request::decode(Bytes::copy_from_slice(&self.encoded));
-        Some(
-            parts
-                .connection
-                .call_of(request.expect("this connection has encoded it")),
-        )
+        Some(connection.call_of(request.expect("this connection has encoded it")))
     }
 
     /// Whether anything compares the key of the next write. If not, it need not be hashed.
-    fn compares_keys(&self, parts: &Parts) -> bool {
-        parts.lane.has_grouped_reads() || self.supplies.is_on()
+    fn compares_keys(&self, lane: &Lane<Mark, Read>) -> bool {
+        lane.has_grouped_reads() || self.supplies.is_on()
     }
 
-    fn footprint_of(&self, parts: &Parts, database: u8, key: Option<&[u8]>) -> Footprint {
-        key.filter(|_| self.compares_keys(parts))
+    fn footprint_of(&self, lane: &Lane<Mark, Read>, database: u8, key: Option<&[u8]>) -> Footprint {
+        key.filter(|_| self.compares_keys(lane))
             .map_or(Footprint::Everything, |key| {
                 Footprint::of_key(database, key)
             })

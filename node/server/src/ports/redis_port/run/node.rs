@@ -21,6 +21,7 @@ use kelp_wire::RespEncoder;
 
 use super::parts::Parts;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::messages::send_messages_first;
 use crate::ports::redis_port::node::encoded;
@@ -30,6 +31,7 @@ use crate::ports::redis_port::outage::in_time;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::publish::publish_message;
 use crate::ports::redis_port::record::audit_node_command;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::{Queued, Subscribed};
 use crate::ports::redis_port::subscriptions::Message;
 
@@ -143,7 +145,7 @@ impl NodeCommands {
         parts.replies.recorder.update_metrics(&parts.context);
         parts.update_details();
         let version = parts.connection.version;
-        if let Err(error) = admit_node_command(parts, command, &arguments) {
+        if let Err(error) = admit_node_command(&parts.connection, command, &arguments) {
             return encoded(std::future::ready(Err(error)), version);
         }
         let connection = &mut parts.connection;
@@ -168,7 +170,13 @@ impl NodeCommands {
             NodeCommand::Client(client) => {
                 connection.client_command(&mut parts.replies, mark, client, &arguments[2..])
             }
-            NodeCommand::Connection(own) => connection_command(parts, mark, own, &arguments[1..]),
+            NodeCommand::Connection(own) => connection_command(
+                &mut parts.connection,
+                &mut parts.replies,
+                mark,
+                own,
+                &arguments[1..],
+            ),
             NodeCommand::Subscribe(topic) => {
                 let names = &arguments[1..];
                 match parts.may_hold(names.iter().map(Subscribed::bytes_of).sum()) {
@@ -179,7 +187,7 @@ impl NodeCommands {
                             .recipient
                             .subscribe(command, topic, names, version, now);
                         parts.replies.slots.force_reply(mark.slot);
-                        return once_counted(parts, replies);
+                        return once_counted(&parts.connection, replies);
                     }
                     Err(error) => Err(error),
                 }
@@ -190,7 +198,7 @@ impl NodeCommands {
                     .recipient
                     .unsubscribe(command, topic, names, version);
                 // After these replies, a client in RESP2 would take a message for the reply to a command.
-                send_messages_first(parts);
+                send_messages_first(&mut parts.connection, &mut parts.replies);
                 parts.replies.slots.force_reply(mark.slot);
                 return std::future::ready(Ok(replies)).boxed();
             }
@@ -293,11 +301,15 @@ fn change_password(
 }
 
 /// Checks the rights again, because the command has waited. An allowed one leaves its audit record.
-fn admit_node_command(parts: &Parts, command: &Command, arguments: &[Bytes]) -> Result<()> {
+fn admit_node_command(
+    connection: &Connection,
+    command: &Command,
+    arguments: &[Bytes],
+) -> Result<()> {
     if !command.has(Flag::NoAuth) {
-        parts.connection.check_again(command, arguments)?;
+        connection.check_again(command, arguments)?;
     }
-    audit_node_command(&parts.context, &parts.connection.login, command, arguments);
+    audit_node_command(&connection.context, &connection.login, command, arguments);
     let count_max = command.arity.unsigned_abs() + 1;
     if command.is(Property::OneOptionalArgument) && arguments.len() as u64 > count_max {
         return Err(Failure::new(format!(
@@ -310,7 +322,8 @@ fn admit_node_command(parts: &Parts, command: &Command, arguments: &[Bytes]) -> 
 }
 
 fn connection_command(
-    parts: &mut Parts,
+    connection: &mut Connection,
+    replies: &mut Replies,
     mark: Mark,
     command: ConnectionCommand,
     arguments: &[Bytes],
@@ -318,22 +331,20 @@ fn connection_command(
     match command {
         // The login was a part of its check.
         ConnectionCommand::Auth => {}
-        ConnectionCommand::Hello => return parts.connection.hello(arguments),
+        ConnectionCommand::Hello => return connection.hello(arguments),
         ConnectionCommand::WhoAmI => {
-            return Ok(Reply::bulk(
-                parts.connection.login.gate.user_name().to_owned(),
-            ));
+            return Ok(Reply::bulk(connection.login.gate.user_name().to_owned()));
         }
-        ConnectionCommand::Quit => parts.connection.client.quit(),
+        ConnectionCommand::Quit => connection.client.quit(),
         ConnectionCommand::Reset => {
-            if parts.connection.recipient.is_subscribed() {
-                send_messages_first(parts);
+            if connection.recipient.is_subscribed() {
+                send_messages_first(connection, replies);
             }
-            parts.connection.reset();
-            parts.replies.slots.reset_mode();
-            parts.connection.login.gate.log_out();
-            parts.connection.show_user();
-            parts.replies.slots.force_reply(mark.slot);
+            connection.reset();
+            replies.slots.reset_mode();
+            connection.login.gate.log_out();
+            connection.show_user();
+            replies.slots.force_reply(mark.slot);
             return Ok(Reply::simple("RESET"));
         }
         ConnectionCommand::Monitor if mark.command.is_some_and(Command::is_exec) => {
@@ -342,8 +353,8 @@ fn connection_command(
             ));
         }
         ConnectionCommand::Monitor => {
-            if parts.connection.recipient.start_monitoring() {
-                tracing::info!(target: AUDIT_TARGET, by = %parts.connection.login.caller, "a client monitors Redis commands");
+            if connection.recipient.start_monitoring() {
+                tracing::info!(target: AUDIT_TARGET, by = %connection.login.caller, "a client monitors Redis commands");
             }
         }
     }
@@ -378,13 +389,16 @@ pub(super) fn once_caught_up(
 
 /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
 /// connection is closed after the error, because it may already have received messages.
-fn once_counted(parts: &Parts, replies: BytesMut) -> BoxFuture<'static, Result<BytesMut>> {
-    if parts.connection.is_sentinel() {
+fn once_counted(
+    connection: &Connection,
+    replies: BytesMut,
+) -> BoxFuture<'static, Result<BytesMut>> {
+    if connection.is_sentinel() {
         return std::future::ready(Ok(replies)).boxed();
     }
-    let logged = parts.context.registry().subscriber_counts.logged();
-    let client = Arc::clone(&parts.connection.client);
-    let context = Arc::clone(&parts.context);
+    let logged = connection.context.registry().subscriber_counts.logged();
+    let client = Arc::clone(&connection.client);
+    let context = Arc::clone(&connection.context);
     async move {
         if in_time(&context, logged).await.is_some() {
             return Ok(replies);

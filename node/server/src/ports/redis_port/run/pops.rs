@@ -12,15 +12,19 @@ use kelp_seams::{ColdCollect, Monotonic};
 use kelp_state::{ReplyStatus, Revision, is_digest};
 
 use super::parts::Parts;
+use crate::ports::connections::lane::Lane;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::Answer;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::pops::{
     Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated, journaled,
 };
 use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::replies::Replies;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// How long a pop may take for a client that has closed its side: longer than an election.
@@ -77,65 +81,75 @@ impl Pops {
     }
 
     /// Closes a connection whose pop has waited too long for a leader, or for a client that is gone.
-    pub(crate) fn check(&self, parts: &Parts, now: Monotonic) {
+    pub(crate) fn check(&self, connection: &Connection, replies: &Replies, now: Monotonic) {
         let Some((first, _)) = self.waiting.first() else {
             return;
         };
-        let has_left = parts.connection.has_closed_its_side()
-            && *first == parts.replies.slots.next_reply()
-            && parts.replies.clock.since() + HALF_CLOSED_TIME_MAX <= now;
-        if has_left || is_isolated(&parts.context) {
-            parts.connection.client.kill();
+        let has_left = connection.has_closed_its_side()
+            && *first == replies.slots.next_reply()
+            && replies.clock.since() + HALF_CLOSED_TIME_MAX <= now;
+        if has_left || is_isolated(&connection.context) {
+            connection.client.kill();
         }
     }
 
     /// How many bytes may be written now. A closed socket accepts the first write and fails only
     /// later ones, so a single byte goes ahead of the reply to a pop.
     #[inline]
-    pub(crate) fn probed_bytes_max(&self, parts: &Parts) -> usize {
-        if !parts.connection.has_closed_its_side() || parts.replies.slots.undelivered().is_empty() {
+    pub(crate) fn probed_bytes_max(&self, connection: &Connection, replies: &Replies) -> usize {
+        if !connection.has_closed_its_side() || replies.slots.undelivered().is_empty() {
             return usize::MAX;
         }
         match self.probed {
             None => 1,
-            Some(probed) if parts.context.port.clock.monotonic() < probed + PROBE_TIME => 0,
+            Some(probed) if connection.context.port.clock.monotonic() < probed + PROBE_TIME => 0,
             Some(_) => usize::MAX,
         }
     }
 
     #[inline]
-    pub(crate) fn note_sent(&mut self, parts: &mut Parts, bytes: usize) {
-        parts.replies.slots.undelivered_mut().sent(bytes);
-        if parts.connection.has_closed_its_side() && self.probed.is_none() {
-            self.probed = Some(parts.context.port.clock.monotonic());
+    pub(crate) fn note_sent(
+        &mut self,
+        connection: &Connection,
+        replies: &mut Replies,
+        bytes: usize,
+    ) {
+        replies.slots.undelivered_mut().sent(bytes);
+        if connection.has_closed_its_side() && self.probed.is_none() {
+            self.probed = Some(connection.context.port.clock.monotonic());
         }
     }
 
     /// Drops the unsent pops of a connection that has ended, and undoes the others.
-    pub(crate) fn abandon(&mut self, parts: &mut Parts) {
-        parts.connection.client.leave();
-        if self.waiting.is_empty() && parts.replies.slots.undelivered().is_empty() {
+    pub(crate) fn abandon(
+        &mut self,
+        connection: &mut Connection,
+        lane: &mut Lane<Mark, Read>,
+        replies: &mut Replies,
+    ) {
+        connection.client.leave();
+        if self.waiting.is_empty() && replies.slots.undelivered().is_empty() {
             return;
         }
-        parts.lane.drop_unsent_pops();
-        let waiting = parts.lane.submitted().filter_map(|(token, mark)| {
+        lane.drop_unsent_pops();
+        let waiting = lane.submitted().filter_map(|(token, mark)| {
             let pop = self.waiting.remove(mark.slot)?;
             Some((token, (mark.slot, pop)))
         });
         let abandoned = Abandoned {
             waiting: waiting.cold_collect(),
-            mailbox: Arc::clone(parts.lane.mailbox()),
-            popped: std::mem::take(parts.replies.slots.undelivered_mut()).into_popped(),
-            relayed: parts.connection.relayed_pops.take(),
+            mailbox: Arc::clone(lane.mailbox()),
+            popped: std::mem::take(replies.slots.undelivered_mut()).into_popped(),
+            relayed: connection.relayed_pops.take(),
         };
-        abandoned.put_back(&parts.context);
+        abandoned.put_back(&connection.context);
     }
 }
 
 /// Whether it is a pop whose client wants the reply.
-pub(crate) fn is_pop(parts: &Parts, mark: Mark) -> bool {
+pub(crate) fn is_pop(replies: &Replies, mark: Mark) -> bool {
     mark.command.is_some_and(|command| command.pop().is_some())
-        && !parts.replies.slots.is_silent(mark.slot)
+        && !replies.slots.is_silent(mark.slot)
 }
 
 /// Replies, and keeps the elements of a pop until the reply is written.
@@ -146,7 +160,7 @@ pub(crate) fn deliver(
     reply: Bytes,
     journaled: Option<Revision>,
 ) {
-    if is_pop(parts, mark)
+    if is_pop(&parts.replies, mark)
         && let Some(popped) = Popped::of(pop, &reply, journaled)
     {
         parts

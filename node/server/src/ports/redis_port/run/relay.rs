@@ -32,11 +32,16 @@ use super::parts::Parts;
 use super::transaction::WATCH;
 use crate::observe::RequestKind;
 use crate::ports::failure::Result;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::order::Order;
 use crate::ports::redis_port::order::{RunKey, Turn};
 use crate::ports::redis_port::plan::{Place, Plan};
 use crate::ports::redis_port::relay::{Relayed, may_block, starts_now};
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::run::parts::turns::Step;
 use crate::ports::redis_port::shard::redirection;
 use crate::ports::redis_port::state::{Queued, is_plain_read};
 use crate::ports::shard::{Locality, Owner, is_spread};
@@ -87,10 +92,17 @@ impl Relay {
         let slot = incoming
             .mark
             .map_or(parts.replies.slots.next_slot(), |mark| mark.slot);
-        self.lane = self.lane_of(parts, plan, command, slot);
+        self.lane = self.lane_of(
+            &parts.connection,
+            &parts.order,
+            &parts.replies,
+            plan,
+            command,
+            slot,
+        );
         let turn = match (self.lane, plan.place) {
             (Some(_), _) => Turn::With(RunKey::Lanes),
-            (None, Place::Shard(target)) => turn_in_shard(parts, command, target),
+            (None, Place::Shard(target)) => turn_in_shard(&parts.context, command, target),
             (None, _) => Turn::Pipelined,
         };
         let awaited = self
@@ -105,7 +117,7 @@ impl Relay {
         }
         if let Some(lanes) = &mut self.lanes {
             if lanes.is_stopped(self.lane, command) {
-                lanes.note_refusal(parts);
+                lanes.note_refusal(&parts.connection, &mut parts.pass);
                 let mark = incoming.open(parts);
                 parts.refuse_behind_lane(mark, self.lane.is_none());
                 return Admitted::Refused;
@@ -113,7 +125,7 @@ impl Relay {
             lanes.note(self.lane, command, slot, next_reply);
         }
         if command.may_write() {
-            note_written(parts, plan.locality);
+            note_written(&parts.connection, plan.locality);
         }
         self.prepare(parts, plan, incoming);
         Admitted::Yes
@@ -121,33 +133,32 @@ impl Relay {
 
     /// See [`Parts::end_failed_pipeline`].
     #[inline]
-    pub(crate) fn input_begins(&mut self, parts: &Parts) {
+    pub(crate) fn input_begins(&mut self, context: &RedisContext, replies: &Replies) {
         if let Some(lanes) = &mut self.lanes
-            && parts.replies.slots.len() == 0
-            && parts.replies.memory.output.is_empty()
+            && replies.slots.len() == 0
+            && replies.memory.output.is_empty()
         {
-            lanes.resume(parts.context.port.clock.monotonic());
+            lanes.resume(context.port.clock.monotonic());
         }
     }
 
     /// `None` if the command is ordered. A relayed session keeps the order in which it gets its commands.
     fn lane_of(
         &mut self,
-        parts: &Parts,
+        connection: &Connection,
+        order: &Order<Step>,
+        replies: &Replies,
         plan: Plan,
         command: &Command,
         slot: u64,
     ) -> Option<GroupId> {
         let has_lanes =
-            parts.context.order == RespOrder::Slot || mutant!("write_passes_other_lane");
-        if !has_lanes || parts.connection.hops > 0 || parts.connection.is_cluster() {
+            connection.context.order == RespOrder::Slot || mutant!("write_passes_other_lane");
+        if !has_lanes || connection.hops > 0 || connection.is_cluster() {
             return None;
         }
-        let shards = || parts.context.replica().raft.shard_state();
-        match (
-            &mut self.lanes,
-            parts.order.open_batch(&parts.replies.slots),
-        ) {
+        let shards = || connection.context.replica().raft.shard_state();
+        match (&mut self.lanes, order.open_batch(&replies.slots)) {
             (None, _) => self.lanes = Some(Box::new(Lanes::new(shards()?, slot))),
             // It may join that batch, and otherwise waits for it.
             (Some(_), Some(RunKey::Shard(_))) => return None,
@@ -160,7 +171,7 @@ impl Relay {
     /// Completes a script, and keeps a command whose slot may move.
     fn prepare(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
         if incoming.command.group == Group::Scripting && !parts.connection.is_cluster() {
-            complete_script(parts, plan.locality, incoming);
+            complete_script(&mut parts.connection, plan.locality, incoming);
         }
         if plan.locality == Locality::MayMove && !parts.connection.transaction.is_open() {
             let mark = *incoming.mark.insert(incoming.open(parts));
@@ -232,7 +243,11 @@ impl Relay {
         if !self.batches.is_empty() {
             parts.order.close_batch(&parts.replies.slots);
         }
-        while let Some(at) = self.batches.iter().position(|batch| batch.is_due(parts)) {
+        while let Some(at) = self
+            .batches
+            .iter()
+            .position(|batch| batch.is_due(&parts.replies))
+        {
             let mut batch = self.batches.swap_remove(at);
             let are_reads = || {
                 batch
@@ -307,21 +322,21 @@ impl Relay {
             mark.is_relayed = true;
             let batch = self.batch_for(parts, mark, target, lane);
             batch.relayed.push(command, Arc::clone(&call), target);
-            hold_if_pop(parts, &mut batch.relayed, command);
+            hold_if_pop(&mut parts.connection, &mut batch.relayed, command);
             batch.commands.push_back((mark, call));
         } else if may_block(command, &call.request.commands[0]) {
-            let mut relayed = relayed(parts, &mut mark, target, &call);
-            hold_if_pop(parts, &mut relayed, command);
+            let mut relayed = relayed(&parts.connection, &mut mark, target, &call);
+            hold_if_pop(&mut parts.connection, &mut relayed, command);
             mark.kind = RequestKind::Wait;
             block(parts, mark, call, Some(relayed.into()));
         } else {
-            let mut relayed = relayed(parts, &mut mark, target, &call);
+            let mut relayed = relayed(&parts.connection, &mut mark, target, &call);
             parts.alone(
                 mark,
                 async move { relayed.next().await },
                 move |parts, result| {
                     answer_relayed(parts, mark, result);
-                    invalidate(parts, mark.command, &call.request.commands[0]);
+                    invalidate(&parts.connection, mark.command, &call.request.commands[0]);
                 },
             );
         }
@@ -340,7 +355,7 @@ impl Relay {
             .open_batch(&parts.replies.slots)
             .unwrap_or_else(|| match lane {
                 Some(_) => RunKey::Lanes,
-                None => RunKey::Shard(owner_of(parts, target)),
+                None => RunKey::Shard(owner_of(&parts.context, target)),
             });
         parts.take_turn(mark, Turn::With(key));
         if let Some(at) = self.batches.iter().position(|batch| batch.lane == lane) {
@@ -350,20 +365,20 @@ impl Relay {
         self.batches.push_mut(Batch {
             lane,
             starts_at: Some(lanes.map_or(mark.slot, |lanes| lanes.ordered_until)),
-            relayed: relayed_of(parts),
+            relayed: relayed_of(&parts.connection),
             commands: VecDeque::new(),
         })
     }
 }
 
 /// Records the shards of a write, for WAIT. [`Relayed`] adds the one that a round goes to.
-fn note_written(parts: &Parts, locality: Locality) {
-    let written = &parts.connection.client.written;
+fn note_written(connection: &Connection, locality: Locality) {
+    let written = &connection.client.written;
     match locality {
         Locality::Here | Locality::MayMove => written.add_own(),
         Locality::Elsewhere(_) => {}
         Locality::Spread => {
-            let state = parts.context.replica().raft.shard_state();
+            let state = connection.context.replica().raft.shard_state();
             written.add(
                 state
                     .iter()
@@ -374,34 +389,34 @@ fn note_written(parts: &Parts, locality: Locality) {
 }
 
 /// The turn of a command for another shard.
-fn turn_in_shard(parts: &Parts, command: &Command, target: Target) -> Turn {
+fn turn_in_shard(context: &RedisContext, command: &Command, target: Target) -> Turn {
     if is_batched(command) {
-        Turn::With(RunKey::Shard(owner_of(parts, target)))
+        Turn::With(RunKey::Shard(owner_of(context, target)))
     } else {
         Turn::Alone
     }
 }
 
 /// Gives EVALSHA the source of its script, if its shard may lack that.
-fn complete_script(parts: &mut Parts, locality: Locality, incoming: &mut Incoming<'_, '_>) {
+fn complete_script(
+    connection: &mut Connection,
+    locality: Locality,
+    incoming: &mut Incoming<'_, '_>,
+) {
     let owner = match locality {
-        Locality::Elsewhere(target) => owner_of(parts, target),
+        Locality::Elsewhere(target) => owner_of(&connection.context, target),
         _ => Owner::Here,
     };
     let words = incoming.arguments.words_mut();
-    if parts
-        .connection
-        .scripts
-        .complete(incoming.command, words, owner)
-    {
+    if connection.scripts.complete(incoming.command, words, owner) {
         incoming.command = Command::find(&words[0]).expect("it has become EVAL or EVAL_RO");
     }
 }
 
 /// A call that travels alone.
-fn relayed(parts: &Parts, mark: &mut Mark, target: Target, call: &Arc<Call>) -> Relayed {
+fn relayed(connection: &Connection, mark: &mut Mark, target: Target, call: &Arc<Call>) -> Relayed {
     mark.is_relayed = true;
-    let mut relayed = relayed_of(parts);
+    let mut relayed = relayed_of(connection);
     relayed.push(
         mark.command.expect("it has a plan"),
         Arc::clone(call),
@@ -410,23 +425,23 @@ fn relayed(parts: &Parts, mark: &mut Mark, target: Target, call: &Arc<Call>) -> 
     relayed
 }
 
-fn relayed_of(parts: &Parts) -> Relayed {
-    let mut relayed = Relayed::new(&parts.context, parts.connection.origin());
-    relayed.writer = Some(Arc::clone(&parts.connection.client));
-    relayed.is_no_touch = parts.connection.client.details().no_touch;
+fn relayed_of(connection: &Connection) -> Relayed {
+    let mut relayed = Relayed::new(&connection.context, connection.origin());
+    relayed.writer = Some(Arc::clone(&connection.client));
+    relayed.is_no_touch = connection.client.details().no_touch;
     relayed
 }
 
 /// A node that stops waits for its elements, and so do the earlier ones of its connection.
-fn hold_if_pop(parts: &mut Parts, relayed: &mut Relayed, command: &Command) {
+fn hold_if_pop(connection: &mut Connection, relayed: &mut Relayed, command: &Command) {
     if command.pop().is_some() && relayed.holds.is_empty() {
-        let own = parts.connection.relayed_pops.get_or_insert_default();
-        relayed.holds = vec![parts.context.put_backs.hold(), own.hold()];
+        let own = connection.relayed_pops.get_or_insert_default();
+        relayed.holds = vec![connection.context.put_backs.hold(), own.hold()];
     }
 }
 
-fn owner_of(parts: &Parts, target: Target) -> Owner {
-    Owner::of(&parts.context.replica().raft, target, Coverage::Cluster)
+fn owner_of(context: &RedisContext, target: Target) -> Owner {
+    Owner::of(&context.replica().raft, target, Coverage::Cluster)
 }
 
 fn answer_relayed(parts: &mut Parts, mark: Mark, result: Result<Executed>) {
@@ -437,12 +452,9 @@ fn answer_relayed(parts: &mut Parts, mark: Mark, result: Result<Executed>) {
 }
 
 /// This node learns of no change in another shard, so its client must not cache the value.
-fn invalidate(parts: &Parts, command: Option<&Command>, arguments: &[Bytes]) {
+fn invalidate(connection: &Connection, command: Option<&Command>, arguments: &[Bytes]) {
     if let Some(command) = command {
-        parts
-            .connection
-            .recipient
-            .invalidate_read(command, arguments);
+        connection.recipient.invalidate_read(command, arguments);
     }
 }
 

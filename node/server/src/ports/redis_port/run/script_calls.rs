@@ -15,6 +15,7 @@ use kelp_state::MIGRATION_FEATURES;
 
 use super::parts::Parts;
 use crate::ports::failure::{Effect, Result};
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::proposal::Purpose;
@@ -32,20 +33,20 @@ pub(super) struct Observers {
 impl Observers {
     /// Those of a request that starts now.
     pub(super) fn of<'a>(
-        parts: &Parts,
+        connection: &Connection,
         mut commands: impl Iterator<Item = &'a Command>,
     ) -> Option<Self> {
-        let is_tracked = parts.connection.recipient.tracking.tracks_next_read();
-        ((is_tracked || has_monitors(&parts.context)) && commands.any(Command::runs_script))
+        let is_tracked = connection.recipient.tracking.tracks_next_read();
+        ((is_tracked || has_monitors(&connection.context)) && commands.any(Command::runs_script))
             .then_some(Self { is_tracked })
     }
 
     /// Makes `call` report its calls. `None` if it cannot.
-    pub(super) fn ask(self, parts: &mut Parts, call: &mut Arc<Call>) -> Option<Self> {
+    pub(super) fn ask(self, connection: &Connection, call: &mut Arc<Call>) -> Option<Self> {
         // A relaying node may fetch the stored reply, and would pass it on as it is.
-        if parts.connection.hops > 0 || parts.context.replica().raft.features() < MIGRATION_FEATURES
+        if connection.hops > 0 || connection.context.replica().raft.features() < MIGRATION_FEATURES
         {
-            self.note_unknown(parts);
+            self.note_unknown(connection);
             return None;
         }
         Arc::make_mut(call).request.reports_calls = true;
@@ -53,36 +54,36 @@ impl Observers {
     }
 
     /// Takes the calls out of the result of a request that was asked for them.
-    pub(super) fn take(self, parts: &Parts, call: &Call, result: &mut Result<Executed>) {
+    pub(super) fn take(self, connection: &Connection, call: &Call, result: &mut Result<Executed>) {
         let calls = match result {
             Ok(executed) => ScriptCalls::take(&mut executed.reply),
             Err(failure) if matches!(failure.effect, Effect::Moved(_)) => {
-                return self.note_unknown(parts);
+                return self.note_unknown(connection);
             }
             Err(_) => None,
         };
         let Some(calls) = calls else { return };
-        if has_monitors(&parts.context) {
+        if has_monitors(&connection.context) {
             for (database, words) in &calls.commands {
-                show_to_monitors(&parts.context, *database, &SOURCE, words);
+                show_to_monitors(&connection.context, *database, &SOURCE, words);
             }
         }
         if calls.omitted_count > 0 {
-            self.note_unknown(parts);
+            self.note_unknown(connection);
         } else if self.is_tracked {
             let keys = undeclared_reads(call, &calls);
-            parts.connection.recipient.invalidate_keys(keys);
+            connection.recipient.invalidate_keys(keys);
         }
     }
 
     /// Call it for a request whose calls this node does not learn.
-    pub(super) fn note_unknown(self, parts: &Parts) {
+    pub(super) fn note_unknown(self, connection: &Connection) {
         if self.is_tracked {
-            parts.connection.recipient.invalidate_all();
+            connection.recipient.invalidate_all();
         }
-        if has_monitors(&parts.context) {
+        if has_monitors(&connection.context) {
             let text = Bytes::from_static(b"(commands of this script are not shown)");
-            show_to_monitors(&parts.context, parts.connection.database, &SOURCE, &[text]);
+            show_to_monitors(&connection.context, connection.database, &SOURCE, &[text]);
         }
     }
 
@@ -97,7 +98,7 @@ impl Observers {
             }
         };
         parts.alone(mark, work, move |parts, mut result| {
-            self.take(parts, &call, &mut result);
+            self.take(&parts.connection, &call, &mut result);
             parts.executed(mark, result);
         });
     }

@@ -17,8 +17,10 @@ use kelp_state::CachedRequest;
 use super::log::hand_to_log;
 use super::parts::Parts;
 use crate::ports::failure::Result;
+use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::run::parts::TimeSlice;
 use crate::ports::redis_port::steps::{Sizing, bytes_in, store};
 
 /// Commands of this size together add a small part of what one command may store.
@@ -63,7 +65,7 @@ impl Staged {
     pub(crate) fn start(&mut self, parts: &mut Parts, mark: Mark, words: Vec<Bytes>) {
         let call = parts.connection.single_call(words);
         if call.staging() == Some(Staging::Payload) {
-            if is_small_restore(parts, mark, &call) {
+            if is_small_restore(&mut parts.time_slice, mark, &call) {
                 return hand_to_log(parts, mark, call);
             }
             return store_alone(parts, mark, call);
@@ -74,7 +76,7 @@ impl Staged {
         let may_trust_trial = self.knows_sizes
             && self.trial_work < TRIAL_WORK_MAX
             && parts.replies.memory.in_flight_bytes <= IN_FLIGHT_BYTES_MAX;
-        if may_trust_trial && self.is_small(parts, &call) {
+        if may_trust_trial && self.is_small(&parts.context, &mut parts.time_slice, &call) {
             return hand_to_log(parts, mark, call);
         }
         let context = Arc::clone(&parts.context);
@@ -94,7 +96,7 @@ impl Staged {
     /// The node's state has all earlier writes of the connection.
     fn start_alone(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
         self.trial_work = 0;
-        self.knows_sizes = self.is_small(parts, &call);
+        self.knows_sizes = self.is_small(&parts.context, &mut parts.time_slice, &call);
         if self.knows_sizes {
             return hand_to_log(parts, mark, call);
         }
@@ -102,37 +104,42 @@ impl Staged {
     }
 
     /// Whether it succeeds within a small budget, on what is in memory.
-    fn is_small(&mut self, parts: &mut Parts, call: &Call) -> bool {
+    fn is_small(
+        &mut self,
+        context: &RedisContext,
+        time_slice: &mut TimeSlice,
+        call: &Call,
+    ) -> bool {
         // Only the source counts: a write in flight may free the destination.
         let size =
             (call.staging() == Some(Staging::Transfer)).then(|| call.size_request(Sizing::AllRows));
         let trial = CachedRequest {
             database: call.database,
             request: size.as_ref().unwrap_or(&call.request),
-            seed: parts.context.next_seed(),
+            seed: context.next_seed(),
             rights: None,
             trial: None,
         };
-        let view = parts.lane.replica().raft.state().view();
+        let view = context.replica().raft.state().view();
         let Ok(outcome) = view.execute_cached(trial, &mut Overlay::default()) else {
             return false;
         };
         let bytes = size.map_or(0, |_| bytes_in(&outcome.reply));
         let transfer_work = bytes.saturating_mul(TRANSFER_BYTE_WORK).min(TRIAL_WORK_MAX);
         self.trial_work += outcome.work + transfer_work;
-        parts.time_slice.add(outcome.work);
+        time_slice.add(outcome.work);
         transfer_work < TRIAL_WORK_MAX && !matches!(outcome.reply, Reply::Error(_))
     }
 }
 
-fn is_small_restore(parts: &mut Parts, mark: Mark, call: &Call) -> bool {
+fn is_small_restore(time_slice: &mut TimeSlice, mark: Mark, call: &Call) -> bool {
     let payload = &call.request.commands[0][3];
     if mark.bytes > IN_FLIGHT_BYTES_MAX {
         return false;
     }
     payload.len() <= UNREAD_PAYLOAD_BYTES_MAX
         || bytes_of_one_part(payload)
-            .inspect(|bytes| parts.time_slice.add(*bytes as u64))
+            .inspect(|bytes| time_slice.add(*bytes as u64))
             .is_some()
 }
 

@@ -21,12 +21,14 @@ use super::relay::{Relay, exec_elsewhere, watch_elsewhere};
 use super::script_calls::Observers;
 use super::view::read;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
 use crate::ports::redis_port::execute::{Call, Executed, request_too_large};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
 use crate::ports::relay::Exchange;
 use crate::ports::shard::{self, Locality};
@@ -67,7 +69,7 @@ pub(crate) fn queue(
 ) {
     let queued = Queued::new(command, arguments, mark.bytes);
     if let Err(error) = parts.may_hold(queued.bytes) {
-        let error = long_transaction_error(parts, &queued).unwrap_or(error);
+        let error = long_transaction_error(&parts.connection, &queued).unwrap_or(error);
         return parts.reject(mark, error);
     }
     parts.connection.transaction.push(queued);
@@ -124,12 +126,12 @@ fn exec(parts: &mut Parts, mut mark: Mark) {
         Ok(finished) => finished,
         Err(error) => return parts.answer(mark, Err(error)),
     };
-    if let Some(text) = slot_refusal_of_queue(parts, &queue, watched.as_ref()) {
+    if let Some(text) = slot_refusal_of_queue(&parts.connection, &queue, watched.as_ref()) {
         return parts.refuse(mark, Failure::new(text));
     }
-    hold_until_answered(parts, &mut mark, &queue);
-    let call = transaction_call(parts, &queue, watched.as_ref());
-    let observers = Observers::of(parts, queue.iter().map(|queued| queued.command));
+    hold_until_answered(&mut parts.replies, &mut mark, &queue);
+    let call = transaction_call(&parts.connection, &queue, watched.as_ref());
+    let observers = Observers::of(&parts.connection, queue.iter().map(|queued| queued.command));
     Exec {
         mark,
         queue,
@@ -183,7 +185,7 @@ impl Exec {
 
     fn run_elsewhere(self, parts: &mut Parts, target: Target, exchange: Option<Exchange>) {
         if let Some(observers) = self.observers {
-            observers.note_unknown(parts);
+            observers.note_unknown(&parts.connection);
         }
         exec_elsewhere(parts, self.mark, &self.call, self.queue, target, exchange);
     }
@@ -197,7 +199,7 @@ impl Exec {
             may_write: writes,
             observers,
         } = self;
-        let observers = observers.and_then(|own| own.ask(parts, &mut call));
+        let observers = observers.and_then(|own| own.ask(&parts.connection, &mut call));
         audit_queue(&parts.connection, &queue);
         let absent = watched.filter(WatchedKeys::has_absent);
         // Only trials limit the number of scripts that run on a view.
@@ -226,7 +228,7 @@ impl Exec {
         };
         parts.alone(mark, work, move |parts, mut result| {
             if let Some((observers, call)) = observed {
-                observers.take(parts, &call, &mut result);
+                observers.take(&parts.connection, &call, &mut result);
             }
             finish_transaction(parts, mark, queue, result, Parts::executed);
         });
@@ -254,51 +256,54 @@ pub(crate) fn finish_transaction(
 }
 
 fn slot_refusal_of_queue(
-    parts: &Parts,
+    connection: &Connection,
     queue: &[Queued],
     watched: Option<&WatchedKeys>,
 ) -> Option<String> {
-    shard::refusal(&parts.context.port, &parts.connection.login.caller, || {
+    shard::refusal(&connection.context.port, &connection.login.caller, || {
         let keys = watched.map_or_default(WatchedKeys::watches);
         let in_request = queue.iter().filter(|queued| !queued.is_of_node());
         check_transaction(
-            parts.connection.database,
+            connection.database,
             &keys,
             in_request.map(|queued| &queued.arguments[..]),
         )
     })
 }
 
-fn transaction_call(parts: &Parts, queue: &[Queued], watched: Option<&WatchedKeys>) -> Arc<Call> {
+fn transaction_call(
+    connection: &Connection,
+    queue: &[Queued],
+    watched: Option<&WatchedKeys>,
+) -> Arc<Call> {
     let in_request = queue.iter().filter(|queued| !queued.is_of_node());
     let commands = in_request.map(|queued| {
-        parts
-            .connection
+        connection
             .recipient
             .track(queued.command, &queued.arguments);
         queued.arguments.clone()
     });
-    parts.connection.call_of(Request {
+    connection.call_of(Request {
         is_transaction: true,
         watches: watched.map_or_default(WatchedKeys::watches),
         commands: commands.collect(),
-        ..Request::command(Vec::new(), parts.connection.version)
+        ..Request::command(Vec::new(), connection.version)
     })
 }
 
 /// The error for a write that makes the open transaction too long for the log.
-fn long_transaction_error(parts: &Parts, next: &Queued) -> Option<Failure> {
-    let queued = parts.connection.transaction.queued().iter().chain([next]);
+fn long_transaction_error(connection: &Connection, next: &Queued) -> Option<Failure> {
+    let queued = connection.transaction.queued().iter().chain([next]);
     let is_over = || argument_bytes(queued) > LARGE_COMMAND_BYTES_MAX;
     (next.command.may_write() && is_over()).then(request_too_large)
 }
 
 /// Counts the commands of a long transaction towards the memory of its EXEC.
-fn hold_until_answered(parts: &mut Parts, mark: &mut Mark, queue: &[Queued]) {
+fn hold_until_answered(replies: &mut Replies, mark: &mut Mark, queue: &[Queued]) {
     let bytes = argument_bytes(queue.iter());
     if bytes > STATE_BYTES_FREE {
         mark.held_bytes += bytes;
-        parts.replies.memory.in_flight_bytes += bytes;
+        replies.memory.in_flight_bytes += bytes;
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) fn take(
 ) -> Option<Flow> {
     parts.pass.begin_command(bytes, input.len());
     let flow = command(runners, parts, found, arguments, bytes);
-    runners.blocking.end_command(parts, input, bytes);
+    runners.blocking.end_command(&mut parts.order, input, bytes);
     flow.inspect(|_| parts.replies.recorder.activity.input_bytes += bytes as u64)
 }
 
@@ -61,11 +61,11 @@ fn command(
     };
     if found.is_none() && guard::is_http(name) {
         // It gets no reply that a web page could read.
-        guard::note_wrong_protocol(parts, &"it sent an HTTP request");
+        guard::note_wrong_protocol(&parts.connection, &"it sent an HTTP request");
         parts.context.metrics.failed(Status::BadRequest);
         return Some(Flow::Close);
     }
-    if found.is_none() && take_preamble(parts, name, sent) {
+    if found.is_none() && take_preamble(&mut parts.connection, &parts.replies, name, sent) {
         return Some(Flow::Continue);
     }
     let allowed = if parts.connection.is_sentinel()
@@ -112,8 +112,8 @@ pub(super) fn start(
         Err(obstacle) => return obstacles::meet(runners, parts, incoming, obstacle),
     };
     if parts.connection.is_cluster()
-        && let Some(failure) = given_away::redirection(parts, incoming)
-            .or_else(|| given_away::outdated_listing(parts, incoming))
+        && let Some(failure) = given_away::redirection(&mut parts.connection, incoming)
+            .or_else(|| given_away::outdated_listing(&parts.connection, incoming))
     {
         return obstacles::meet(runners, parts, incoming, Obstacle::Refused(failure));
     }
@@ -128,7 +128,13 @@ pub(super) fn start(
     } else if !parts.order.admits(Turn::Pipelined, &parts.replies.slots) {
         return Taken::Later;
     }
-    record(parts, plan, incoming);
+    record(
+        &parts.connection,
+        &mut parts.replies,
+        &mut parts.pass,
+        plan,
+        incoming,
+    );
     runners.start(parts, plan, incoming);
     // Only now: EXEC registers the keys of its commands while it starts.
     parts.connection.forget_caching(incoming.command);

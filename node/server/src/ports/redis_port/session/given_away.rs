@@ -8,22 +8,22 @@ use kelp_redis::shard::has_only_one_key;
 use kelp_redis::table::Flag;
 
 use crate::ports::failure::Failure;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::node::cluster::describe::known_address_of;
 use crate::ports::redis_port::node::cluster::division::{is_listing, listed_slots};
 use crate::ports::redis_port::run::incoming::Incoming;
-use crate::ports::redis_port::run::parts::Parts;
 
 /// The MOVED for a command on the cluster-mode port, if it gets one.
 #[inline(never)]
-pub(super) fn redirection(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Option<Failure> {
-    let (division, command) = (
-        &parts.context.registry().topology.division,
-        incoming.command,
-    );
+pub(super) fn redirection(
+    connection: &mut Connection,
+    incoming: &Incoming<'_, '_>,
+) -> Option<Failure> {
+    let division = &connection.context.registry().topology.division;
+    let command = incoming.command;
     if !division.has_given_away() || command.has(Flag::PubSub) {
         return None;
     }
-    let connection = &mut parts.connection;
     let redirected = connection
         .redirected_slot
         .filter(|slot| division.redirects(*slot));
@@ -42,14 +42,17 @@ pub(super) fn redirection(parts: &mut Parts, incoming: &Incoming<'_, '_>) -> Opt
         slots.all(|slot| slot == first).then_some(first)
     }?;
     connection.redirected_slot = Some(slot);
-    let address = known_address_of(&parts.context, slot)?;
+    let address = known_address_of(&connection.context, slot)?;
     Some(Failure::new(format!("MOVED {slot} {address}")))
 }
 
 /// The error for a script without keys, or a queued listing, whose client may have an older division
 /// of the slots. Other listings check that when they run.
-pub(super) fn outdated_listing(parts: &Parts, incoming: &Incoming<'_, '_>) -> Option<Failure> {
-    let (command, connection) = (incoming.command, &parts.connection);
+pub(super) fn outdated_listing(
+    connection: &Connection,
+    incoming: &Incoming<'_, '_>,
+) -> Option<Failure> {
+    let command = incoming.command;
     let may_list = if command.runs_script() {
         incoming
             .arguments
@@ -59,5 +62,5 @@ pub(super) fn outdated_listing(parts: &Parts, incoming: &Incoming<'_, '_>) -> Op
     } else {
         connection.transaction.is_open() && is_listing(command)
     };
-    may_list.then(|| listed_slots(&parts.context, &connection.client).err())?
+    may_list.then(|| listed_slots(&connection.context, &connection.client).err())?
 }

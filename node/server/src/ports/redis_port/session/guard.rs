@@ -6,8 +6,9 @@ use kelp_wire::{MAGIC, RespError};
 
 use crate::ports::connections::connection::Frame;
 use crate::ports::failure::Failure;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::listener::PORT;
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::replies::Replies;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 pub(crate) const BINARY: &str =
@@ -28,17 +29,21 @@ pub(crate) fn is_binary(input: &[u8]) -> bool {
 }
 
 /// Counts and logs a client that does not speak the protocol of Redis.
-pub(crate) fn note_wrong_protocol(parts: &Parts, detail: &dyn Display) {
-    let (context, caller) = (&parts.context, &parts.connection.login.caller);
+pub(crate) fn note_wrong_protocol(connection: &Connection, detail: &dyn Display) {
+    let (context, caller) = (&connection.context, &connection.login.caller);
     let (connections, address) = (context.port.slots.metrics(), caller.address());
     connections.rejected(PORT, HandshakeRefusal::Protocol, address, None, detail);
 }
 
-pub(crate) fn refuse_malformed(parts: &mut Parts, error: RespError) -> Frame {
+pub(crate) fn refuse_malformed(
+    connection: &Connection,
+    replies: &mut Replies,
+    error: RespError,
+) -> Frame {
     tracing::debug!(%error, "redis client sent a malformed command");
-    if parts.replies.slots.is_unused() {
-        note_wrong_protocol(parts, &error);
+    if replies.slots.is_unused() {
+        note_wrong_protocol(connection, &error);
     }
-    parts.closing_message(Failure::new(format!("ERR {error}")));
+    replies.closing_message(&connection.context, Failure::new(format!("ERR {error}")));
     Frame::Broken
 }

@@ -15,11 +15,15 @@ use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::{FULL, denial_failure};
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::runs_on_node;
 use crate::ports::redis_port::node::acl::is_default_open;
 use crate::ports::redis_port::node::sentinel::check_rights;
+use crate::ports::redis_port::order::Order;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::run::parts::turns::Step;
 use crate::ports::redis_port::state::Queued;
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
@@ -61,10 +65,20 @@ pub(super) fn allow(
 fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> Option<Result<()>> {
     match command.route {
         Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
-            return check_auth(parts, &arguments[1..]);
+            return check_auth(
+                &mut parts.connection,
+                &mut parts.order,
+                &mut parts.replies,
+                &arguments[1..],
+            );
         }
         Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
-            return check_hello(parts, &arguments[1..]);
+            return check_hello(
+                &mut parts.connection,
+                &mut parts.order,
+                &mut parts.replies,
+                &arguments[1..],
+            );
         }
         _ if command.has(Flag::NoAuth) => return Some(Ok(())),
         _ => {}
@@ -115,63 +129,73 @@ fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> O
 }
 
 /// AUTH [user] password. `None`: it must be presented again.
-fn check_auth(parts: &mut Parts, arguments: &[Bytes]) -> Option<Result<()>> {
+fn check_auth(
+    connection: &mut Connection,
+    order: &mut Order<Step>,
+    replies: &mut Replies,
+    arguments: &[Bytes],
+) -> Option<Result<()>> {
     match arguments {
-        [_] if is_default_open(&parts.context) => {
+        [_] if is_default_open(&connection.context) => {
             // Another node may just have set the password.
-            parts.connection.login.gate.wait_for_table()?;
+            connection.login.gate.wait_for_table()?;
             Some(Err(Failure::of(NO_PASSWORD)))
         }
-        [password] => log_in(parts, b"default", password),
-        [user, password] => log_in(parts, user, password),
+        [password] => log_in(connection, order, replies, b"default", password),
+        [user, password] => log_in(connection, order, replies, user, password),
         _ => Some(Err(Failure::SYNTAX)),
     }
 }
 
 /// Checks all options of HELLO before its login, so that all apply or none.
-fn check_hello(parts: &mut Parts, arguments: &[Bytes]) -> Option<Result<()>> {
+fn check_hello(
+    connection: &mut Connection,
+    order: &mut Order<Step>,
+    replies: &mut Replies,
+    arguments: &[Bytes],
+) -> Option<Result<()>> {
     match Hello::parse(arguments).map(|hello| hello.login) {
         Err(error) => Some(Err(error)),
-        Ok(Some((user, password))) => log_in(parts, user, password),
-        Ok(None) => match parts
-            .connection
-            .login
-            .gate
-            .decide(|_| Ok(RightsCheck::Repeated))
-        {
+        Ok(Some((user, password))) => log_in(connection, order, replies, user, password),
+        Ok(None) => match connection.login.gate.decide(|_| Ok(RightsCheck::Repeated)) {
             Verdict::Refused(AccessRefusal::NoLogin) => Some(Err(
                 Failure::of(HELLO_WITHOUT_LOGIN).caused_by(Status::Refused)
             )),
-            verdict => parts.connection.login.outcome_of(verdict),
+            verdict => connection.login.outcome_of(verdict),
         },
     }
 }
 
 /// Waits for the replies to all earlier commands, which belong to the former user.
-fn log_in(parts: &mut Parts, user: &[u8], password: &[u8]) -> Option<Result<()>> {
-    if parts.connection.only_receives() {
+fn log_in(
+    connection: &mut Connection,
+    order: &mut Order<Step>,
+    replies: &mut Replies,
+    user: &[u8],
+    password: &[u8],
+) -> Option<Result<()>> {
+    if connection.only_receives() {
         // The command is refused in this state, like most others.
         return Some(Ok(()));
     }
-    if parts.connection.transaction.is_open() {
+    if connection.transaction.is_open() {
         let text = "ERR Command not allowed inside a transaction";
         return Some(Err(Failure::of(text)));
     }
-    if !parts.order.admits_login(&parts.replies.slots) {
+    if !order.admits_login(&replies.slots) {
         return None;
     }
-    let verdict = parts.connection.login.gate.log_in(user, password);
+    let verdict = connection.login.gate.log_in(user, password);
     if verdict == Verdict::Allowed {
-        if !parts
-            .connection
+        if !connection
             .login
-            .take_slot(&parts.context, &parts.connection.client)
+            .take_slot(&connection.context, &connection.client)
         {
             return Some(Err(Failure::of(FULL)));
         }
-        parts.connection.follow_user(&mut parts.replies);
+        connection.follow_user(replies);
     }
-    parts.connection.login.outcome_of(verdict)
+    connection.login.outcome_of(verdict)
 }
 
 /// The commands of transactions only lead to a request, which is checked again.

@@ -11,8 +11,11 @@ use super::guard::refuse_malformed;
 use crate::access::{RightsCheck, Verdict};
 use crate::ports::connections::connection::{Flow, Frame};
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::value_too_large;
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::connection::Connection;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::parts::Parts;
 
 type Step<'a> = Result<RespStep<'a>, RespError>;
@@ -29,11 +32,11 @@ pub(crate) struct Oversized {
 
 /// Whether the command may be well formed, and is over a limit of the parser or of this node.
 #[inline]
-pub(crate) fn is_oversized(parts: &Parts, step: &Step<'_>) -> bool {
+pub(crate) fn is_oversized(context: &RedisContext, step: &Step<'_>) -> bool {
     match step {
         Ok(RespStep::Command { .. }) => false,
         Ok(RespStep::Incomplete { needed }) => {
-            *needed > UNAUTHENTICATED_BYTES_MAX && *needed > request_bytes_max(parts)
+            *needed > UNAUTHENTICATED_BYTES_MAX && *needed > request_bytes_max(context)
         }
         Err(error) => matches!(
             error,
@@ -52,7 +55,11 @@ pub(crate) fn begin_oversized(
     input: &[u8],
 ) -> Result<Frame, RespLimits> {
     if let Err(error) = RespSkipper::default().skip(input) {
-        return Ok(refuse_malformed(parts, error));
+        return Ok(refuse_malformed(
+            &parts.connection,
+            &mut parts.replies,
+            error,
+        ));
     }
     if !parts.connection.login.is_complete() {
         match (
@@ -65,8 +72,20 @@ pub(crate) fn begin_oversized(
         ) {
             (Verdict::Allowed, _) => {}
             (Verdict::Later, _) => return Ok(Frame::Later),
-            (Verdict::Refused(_), Err(error)) => return Ok(refuse_malformed(parts, *error)),
-            (Verdict::Refused(_), Ok(_)) => return Ok(refuse_long_command(parts, input.len() + 1)),
+            (Verdict::Refused(_), Err(error)) => {
+                return Ok(refuse_malformed(
+                    &parts.connection,
+                    &mut parts.replies,
+                    *error,
+                ));
+            }
+            (Verdict::Refused(_), Ok(_)) => {
+                return Ok(refuse_long_command(
+                    &mut parts.connection,
+                    &mut parts.replies,
+                    input.len() + 1,
+                ));
+            }
         }
     }
     let failure = match step {
@@ -95,7 +114,7 @@ pub(crate) fn begin_oversized(
             Failure::new(format!("ERR a command has at most {count_max} arguments"))
         }
         _ => {
-            let bytes_max = request_bytes_max(parts);
+            let bytes_max = request_bytes_max(&parts.context);
             Failure::new(format!(
                 "ERR a command has at most {bytes_max} bytes on this node"
             ))
@@ -128,7 +147,7 @@ pub(crate) fn skip_oversized(
             };
         }
         Ok(bytes) => bytes,
-        Err(error) => return refuse_malformed(parts, error),
+        Err(error) => return refuse_malformed(&parts.connection, &mut parts.replies, error),
     };
     if let Some(ended) = dropped.take_if(|it| it.skipper.is_done()) {
         let mark = Arguments::of_words(Vec::new(), |none| parts.open(None, none.sent, 0));
@@ -138,25 +157,25 @@ pub(crate) fn skip_oversized(
     Frame::Taken { bytes, flow }
 }
 
-fn request_bytes_max(parts: &Parts) -> usize {
-    parts.context.port.budget.plan().request_bytes_max()
+fn request_bytes_max(context: &RedisContext) -> usize {
+    context.port.budget.plan().request_bytes_max()
 }
 
 /// Closes a connection without a user whose command is too long for that. It has one after all
 /// if this node's table was outdated.
-pub(crate) fn refuse_long_command(parts: &mut Parts, needed: usize) -> Frame {
-    match parts
-        .connection
-        .login
-        .gate
-        .decide(|_| Ok(RightsCheck::Repeated))
-    {
+pub(crate) fn refuse_long_command(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    needed: usize,
+) -> Frame {
+    match connection.login.gate.decide(|_| Ok(RightsCheck::Repeated)) {
         Verdict::Allowed => Frame::Incomplete { needed },
         Verdict::Later => Frame::Later,
         Verdict::Refused(_) => {
-            parts.closing_message(Failure::of(
-                "ERR Protocol error: unauthenticated bulk length",
-            ));
+            replies.closing_message(
+                &connection.context,
+                Failure::of("ERR Protocol error: unauthenticated bulk length"),
+            );
             Frame::Broken
         }
     }

@@ -71,7 +71,7 @@ impl Log {
         let database = parts.connection.database;
         parts.replies.clock.allow(time_for(operations));
         let footprint = match operations {
-            [only] if self.compares_keys(parts) => Footprint::of_operation(database, only),
+            [only] if self.compares_keys(&parts.lane) => Footprint::of_operation(database, only),
             _ => Footprint::Everything,
         };
         enqueue(parts, mark, database, operations, footprint);

@@ -42,7 +42,7 @@ pub(crate) fn spread(
             }
             result => parts.answer(mark, result),
         }
-        invalidate(parts, mark.command, &arguments);
+        invalidate(&parts.connection, mark.command, &arguments);
     });
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn watch_elsewhere(parts: &mut Parts, mut mark: Mark, call: Arc<Call>
     if parts.connection.numbers.is_some() {
         return turn_back(parts, mark, target);
     }
-    let mut relayed = relayed(parts, &mut mark, target, &call);
+    let mut relayed = relayed(&parts.connection, &mut mark, target, &call);
     relayed.pin(
         parts
             .connection
@@ -88,14 +88,14 @@ pub(crate) fn exec_elsewhere(
     if parts.connection.numbers.is_some() {
         return turn_back(parts, mark, target);
     }
-    let mut relayed = relayed(parts, &mut mark, target, call);
+    let mut relayed = relayed(&parts.connection, &mut mark, target, call);
     relayed.pin(exchange);
     parts.alone(
         mark,
         async move { relayed.next().await },
         move |parts, result| {
             for queued in &queue {
-                invalidate(parts, Some(queued.command), &queued.arguments);
+                invalidate(&parts.connection, Some(queued.command), &queued.arguments);
             }
             finish_transaction(parts, mark, queue, result, answer_relayed);
         },

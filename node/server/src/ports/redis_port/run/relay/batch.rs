@@ -12,6 +12,7 @@ use crate::ports::failure::{Effect, Failure};
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::relay::Relayed;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::run::pops::deliver;
 
@@ -27,8 +28,8 @@ pub(super) struct Batch {
 
 impl Batch {
     /// Whether it may be sent, and the connection has memory for its next replies.
-    pub(super) fn is_due(&self, parts: &Parts) -> bool {
-        let (memory, next_reply) = (&parts.replies.memory, parts.replies.slots.next_reply());
+    pub(super) fn is_due(&self, replies: &Replies) -> bool {
+        let (memory, next_reply) = (&replies.memory, replies.slots.next_reply());
         let is_awaited = self.commands[0].0.slot == next_reply && memory.output.is_empty();
         self.starts_at.is_none_or(|slot| slot <= next_reply) && (is_awaited || memory.may_serve())
     }
@@ -47,7 +48,7 @@ impl Batch {
                 }
                 Err(failure) => self.fail(parts, lanes.as_deref_mut(), mark, failure),
             }
-            invalidate(parts, mark.command, &call.request.commands[0]);
+            invalidate(&parts.connection, mark.command, &call.request.commands[0]);
         }
     }
 
@@ -60,7 +61,13 @@ impl Batch {
                 && failure.effect == Effect::NotExecuted
                 && parts.replies.slots.is_on()
             {
-                lanes.stop(parts, lane, mark.slot);
+                lanes.stop(
+                    &parts.context,
+                    &parts.replies,
+                    &mut parts.pass,
+                    lane,
+                    mark.slot,
+                );
                 return parts.refuse(mark, parts.stalled(failure));
             }
         }

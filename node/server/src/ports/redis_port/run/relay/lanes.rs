@@ -16,8 +16,11 @@ use kelp_state::GroupId;
 use kelp_state::shard::{ShardState, Target};
 
 use super::is_batched;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
+use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::plan::{Place, Plan};
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::Pipeline;
 use crate::ports::relay::Service;
 use crate::ports::shard::Locality;
@@ -106,9 +109,16 @@ impl Lanes {
     }
 
     /// Stops the lane in which the command in `slot` has failed.
-    pub(super) fn stop(&mut self, parts: &mut Parts, lane: GroupId, slot: u64) {
+    pub(super) fn stop(
+        &mut self,
+        context: &RedisContext,
+        replies: &Replies,
+        pass: &mut Pass,
+        lane: GroupId,
+        slot: u64,
+    ) {
         self.failed
-            .fail(slot, parts.now(), |slot| parts.replies.slots.is_last(slot));
+            .fail(slot, pass.now(context), |slot| replies.slots.is_last(slot));
         if !self.stopped.contains(&lane) {
             self.stopped.push(lane);
         }
@@ -121,10 +131,10 @@ impl Lanes {
     }
 
     /// Records the refusal of such a command. A client that never pauses is closed once the shards are back.
-    pub(super) fn note_refusal(&mut self, parts: &mut Parts) {
-        let has_no_pause = self.failed.note_refusal(parts.now());
+    pub(super) fn note_refusal(&mut self, connection: &Connection, pass: &mut Pass) {
+        let has_no_pause = self.failed.note_refusal(pass.now(&connection.context));
         let is_back = |lane: &GroupId| {
-            parts
+            connection
                 .context
                 .services
                 .relay
@@ -132,7 +142,7 @@ impl Lanes {
                 .is_none()
         };
         if has_no_pause && self.stopped.iter().any(is_back) {
-            parts.connection.client.quit();
+            connection.client.quit();
         }
     }
 

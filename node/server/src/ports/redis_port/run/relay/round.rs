@@ -4,14 +4,20 @@ use kelp_state::shard::Target;
 use kelp_wire::RespArguments;
 
 use crate::ports::failure::PORT_ERROR;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::relay::preamble::{self, Preamble};
+use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::parts::Parts;
 
 /// Takes the [`Preamble`] of another node, which has no reply. Returns false for any other command.
 #[cold]
-pub(crate) fn take_preamble(parts: &mut Parts, name: &[u8], arguments: RespArguments<'_>) -> bool {
-    let connection = &mut parts.connection;
+pub(crate) fn take_preamble(
+    connection: &mut Connection,
+    replies: &Replies,
+    name: &[u8],
+    arguments: RespArguments<'_>,
+) -> bool {
     let argument = arguments
         .get(1)
         .filter(|_| connection.hops > 0 && name == preamble::NAME);
@@ -20,9 +26,7 @@ pub(crate) fn take_preamble(parts: &mut Parts, name: &[u8], arguments: RespArgum
     };
     connection.database = preamble.database;
     connection.version = preamble.version;
-    connection.numbers = preamble
-        .numbers(parts.replies.slots.next_slot())
-        .map(Box::new);
+    connection.numbers = preamble.numbers(replies.slots.next_slot()).map(Box::new);
     connection.client.details().no_touch = preamble.is_no_touch;
     !preamble.is_transaction || connection.transaction.begin().is_ok()
 }

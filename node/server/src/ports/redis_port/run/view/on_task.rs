@@ -20,8 +20,10 @@ use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::disk_read::ReadClass;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value};
 use crate::ports::redis_port::replies::Replies;
@@ -62,12 +64,20 @@ impl TaskReader {
         incoming: &Incoming<'_, '_>,
     ) -> bool {
         let is_answered = match reading {
-            Reading::Get => needs_no_slot(parts) && append_value(parts, incoming.arguments.first()),
+            Reading::Get => {
+                needs_no_slot(&mut parts.connection, &mut parts.replies, &mut parts.pass)
+                    && append_value(parts, incoming.arguments.first())
+            }
             Reading::Handler => self.append_reply(parts, incoming),
             Reading::Size | Reading::Keys | Reading::Scan => false,
         };
         if is_answered {
-            count_answered(parts, incoming.command);
+            count_answered(
+                &parts.context,
+                &mut parts.replies,
+                &mut parts.pass,
+                incoming.command,
+            );
         }
         is_answered
     }
@@ -117,7 +127,10 @@ impl TaskReader {
     fn append_reply(&mut self, parts: &mut Parts, incoming: &Incoming<'_, '_>) -> bool {
         // A longer command would exceed the budget, and is not worth a copy.
         let is_short = (incoming.bytes as u64) < TURN_WORK_MAX / 8;
-        if !(is_short && incoming.command.has(Flag::ReadOnly) && needs_no_slot(parts)) {
+        if !(is_short
+            && incoming.command.has(Flag::ReadOnly)
+            && needs_no_slot(&mut parts.connection, &mut parts.replies, &mut parts.pass))
+        {
             return false;
         }
         let Some(view) = parts.pass.view() else {
@@ -233,42 +246,50 @@ fn append_value(parts: &mut Parts, key: &[u8]) -> bool {
 
 /// Whether a read needs no reply slot: for its order, for CLIENT REPLY or for SLOWLOG.
 #[inline]
-fn needs_no_slot(parts: &mut Parts) -> bool {
-    let Replies { slots, memory, .. } = &parts.replies;
-    slots.len() == 0
-        && slots.is_on()
-        && memory.may_serve()
-        && !parts.facts().is_observed
-        && take_view(parts)
+fn needs_no_slot(connection: &mut Connection, replies: &mut Replies, pass: &mut Pass) -> bool {
+    replies.slots.len() == 0
+        && replies.slots.is_on()
+        && replies.memory.may_serve()
+        && !pass.facts(&connection.context).is_observed
+        && take_view(connection, replies, pass)
 }
 
 /// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on which
 /// the rights and slots that were checked still hold.
 #[inline]
-pub(super) fn take_view(parts: &mut Parts) -> bool {
+pub(super) fn take_view(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+) -> bool {
     // A view must be newer than the registration of the keys that a client tracks.
-    !parts.connection.recipient.tracking.is_on()
-        && (parts.pass.view().is_some() || take_new_view(parts))
+    !connection.recipient.tracking.is_on()
+        && (pass.view().is_some() || take_new_view(connection, replies, pass))
 }
 
 #[inline(never)]
-fn take_new_view(parts: &mut Parts) -> bool {
-    let has_slots = parts.pass.take_view(&parts.context);
+fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut Pass) -> bool {
+    let has_slots = pass.take_view(&connection.context);
     // Later commands use the view too, so the table is followed even if the slots have changed.
-    parts.pass.view().is_some() && !parts.connection.follow_table(&mut parts.replies) && has_slots
+    pass.view().is_some() && !connection.follow_table(replies) && has_slots
 }
 
 /// Accounts for a read that has no slot, and whose reply is in the output.
 #[inline]
-fn count_answered(parts: &mut Parts, command: &'static Command) {
-    let started = parts.now();
-    parts.replies.slots.skip();
-    parts.pass.note_answered(command);
+fn count_answered(
+    context: &RedisContext,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    command: &'static Command,
+) {
+    let started = pass.now(context);
+    replies.slots.skip();
+    pass.note_answered(command);
     let finished = Finished {
         command: Some(command.index),
         kind: RequestKind::Read,
         result: CommandResult::Success,
         started,
     };
-    parts.replies.recorder.count(&parts.context, finished);
+    replies.recorder.count(context, finished);
 }

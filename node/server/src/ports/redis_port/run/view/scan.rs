@@ -25,7 +25,7 @@ const CURSOR_DEADLINE: Duration = Duration::from_secs(1);
 
 /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
 pub(crate) fn scan(parts: &mut Parts, mark: Mark, arguments: &[Bytes]) {
-    let (cursor, mut job) = match scan_options(parts, arguments) {
+    let (cursor, mut job) = match scan_options(&parts.context, arguments) {
         Ok((cursor, job)) if parts.connection.is_cluster() => {
             return scan_own_slots(parts, mark, cursor, job);
         }
@@ -89,7 +89,10 @@ pub(crate) fn scan_all_shards(
     spread: Spread,
     mut arguments: Vec<Bytes>,
 ) {
-    let (context, options) = (Arc::clone(&parts.context), scan_options(parts, &arguments));
+    let (context, options) = (
+        Arc::clone(&parts.context),
+        scan_options(&parts.context, &arguments),
+    );
     let work = async move {
         let (cursor, job) = options?;
         arguments[1] = match cursor {
@@ -108,12 +111,12 @@ pub(crate) fn scan_all_shards(
     });
 }
 
-fn scan_options(parts: &Parts, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>)> {
+fn scan_options(context: &RedisContext, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>)> {
     let cursor = str::from_utf8(&arguments[1])
         .ok()
         .and_then(|text| text.parse().ok())
         .ok_or(Failure::of("ERR invalid cursor"))?;
-    let registry = Arc::clone(&parts.context.peers.registry);
+    let registry = Arc::clone(&context.peers.registry);
     let job = ScanJob {
         registry,
         filter: KeyFilter::parse(&arguments[2..])?,

@@ -28,7 +28,9 @@ impl View {
         if !parts.context.runs_scripts_on_tasks {
             return try_on_view(parts, mark, call);
         }
-        if parts.replies.slots.next_reply() == mark.slot && take_view(parts) {
+        if parts.replies.slots.next_reply() == mark.slot
+            && take_view(&mut parts.connection, &mut parts.replies, &mut parts.pass)
+        {
             return self.run_on_pass_view(parts, mark, call);
         }
         let (context, arrived) = (Arc::clone(&parts.context), parts.pass.arrived());
