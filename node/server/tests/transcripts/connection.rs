@@ -22,6 +22,8 @@ pub(crate) struct Connection {
     pub(crate) input: BytesMut,
     pub(crate) is_reading: bool,
     pub(crate) is_closed: bool,
+    /// On the client port: each command is a request, and its reply is shown as on the Redis port.
+    pub(crate) imitates_redis_port: bool,
     /// On the client port, the id of the last request. That of the hello is 1.
     last_id: Option<u32>,
 }
@@ -34,6 +36,7 @@ impl Connection {
             input: BytesMut::new(),
             is_reading: true,
             is_closed: false,
+            imitates_redis_port: false,
             last_id: None,
         }
     }
@@ -64,10 +67,18 @@ impl Connection {
             for words in commands {
                 self.send_bytes(&Reply::bulks(words).encode(RespVersion::V2));
             }
-            return;
+        } else if self.imitates_redis_port {
+            for words in commands {
+                self.send_request(&[words]);
+            }
+        } else {
+            self.send_request(&commands);
         }
+    }
+
+    fn send_request(&mut self, commands: &[Vec<Bytes>]) {
         let (database, options) = (0, WriteOptions::default());
-        let encoded = RedisCommands::encode(&commands);
+        let encoded = RedisCommands::encode(commands);
         self.request(&match &commands.concat()[..] {
             [name, key, value] if name == ".put" => Request::Put {
                 database,
@@ -113,6 +124,22 @@ impl Connection {
 
     /// Takes the complete replies, in the notation of transcripts.
     pub(crate) fn replies(&mut self) -> Vec<String> {
+        if self.imitates_redis_port {
+            let mut responses: Vec<_> = std::iter::from_fn(|| self.numbered_response()).collect();
+            responses.sort_by_key(|(id, ..)| *id);
+            let shown = responses
+                .into_iter()
+                .map(|(_, status, value)| match status {
+                    // An error that rolls the request back is in no array.
+                    Status::Ok => {
+                        let only = value.strip_prefix(b"*1\r\n").unwrap_or(&value);
+                        take_reply(&mut value.slice_ref(only)).unwrap()
+                    }
+                    Status::BadRequest => format!("-{}", text(&value)),
+                    _ => format!("{} {}", status.name(), text(&value)),
+                });
+            return shown.collect();
+        }
         if self.last_id.is_some() {
             let responses = std::iter::from_fn(|| self.response());
             let shown = responses.map(|(status, mut value)| {
@@ -129,15 +156,24 @@ impl Connection {
 
     /// Takes a response of the client port, other than the consent to the hello.
     pub(crate) fn response(&mut self) -> Option<(Status, Bytes)> {
+        self.numbered_response()
+            .map(|(_, status, value)| (status, value))
+    }
+
+    fn numbered_response(&mut self) -> Option<(u32, Status, Bytes)> {
         let decoded = decode_response(&self.input, &FrameLimits::FULL).unwrap();
         let DecodeResponse::Frame { consumed, response } = decoded else {
             return None;
         };
         let is_consent = response.id.get() == 1 && response.status == Status::Ok;
-        let found = (response.status, Bytes::copy_from_slice(response.value));
+        let found = (
+            response.id.get(),
+            response.status,
+            Bytes::copy_from_slice(response.value),
+        );
         self.input.advance(consumed);
         if is_consent {
-            self.response()
+            self.numbered_response()
         } else {
             Some(found)
         }

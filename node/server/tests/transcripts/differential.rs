@@ -1,4 +1,5 @@
-//! Every command does the same in two shards, through a node of either, as in one group.
+//! Every command does the same in two shards, through a node of either, as in one group. A data
+//! command also does the same on the client port.
 //!
 //! A plain run sends an example alone, through the node that lacks its keys. In a varied run, the seed
 //! chooses its node, slots, database, protocol and wrapping. The replies, the keys afterwards and the
@@ -12,8 +13,9 @@ use kelp_redis::route::Route;
 use kelp_redis::table::Flag;
 use kelp_seams::{Rng, SeededRng};
 use kelp_server::ports::services::administration::{AccessRequest, ShardRequest};
-use kelp_server::testing::local::REDIS_PORT;
+use kelp_server::testing::local::{CLIENT_PORT, REDIS_PORT};
 
+use crate::both_ports::is_data_command;
 use crate::cluster::{Cluster, TICK};
 use crate::notation::{commands, text};
 
@@ -68,6 +70,38 @@ fn two_shards_answer_every_command_as_one_group_does() {
                     "n{node}> {request}\n  - {one:.900}\n  + {two:.900}"
                 ));
             }
+        }
+    }
+    assert!(
+        differences.is_empty(),
+        "seed {seed}:\n{}",
+        differences.join("\n")
+    );
+}
+
+#[test]
+fn the_client_port_answers_every_data_command_as_the_redis_port_does() {
+    let seed = crate::seed();
+    let (rng, mut differences) = (SeededRng::new(seed), Vec::new());
+    let [mut redis, mut client] = [(); 2].map(|()| Subject::new([1, 1], seed));
+    let (fixture, rules) = (fixture(), lines("testdata/differential/rules.txt"));
+    let mut examples = examples();
+    examples.retain(|words| is_data_command(Command::resolve(words).unwrap()));
+    for example in examples {
+        let case = Case::new(&example, &fixture, &rng, false);
+        let words = case.request.last().unwrap();
+        let one = redis.run_with(&case, |own| {
+            let mut replies = own.ask(0, std::slice::from_ref(words));
+            replies.pop().expect("QUIT has a reply");
+            replies
+        });
+        let two = client.run_with(&case, |own| own.ask_client_port(words));
+        if !are_alike(&rules, &example, &one, &two) {
+            let [one, two] = [one, two].map(|seen| seen.concat().join("; "));
+            differences.push(format!(
+                "{}\n  - {one:.900}\n  + {two:.900}",
+                text(&words.join(&b' '))
+            ));
         }
     }
     assert!(
@@ -167,15 +201,26 @@ impl Subject {
 
     /// The replies to the request, and its effects.
     fn run(&mut self, case: &Case) -> [Vec<String>; 2] {
+        self.run_with(case, |own| {
+            let mut replies = own.ask(case.node, &case.request);
+            if case.request.last().unwrap()[0] == "KELP.ONCE" {
+                replies.extend(own.ask(1 - case.node, &case.request));
+            }
+            replies
+        })
+    }
+
+    fn run_with(
+        &mut self,
+        case: &Case,
+        request: impl FnOnce(&mut Self) -> Vec<String>,
+    ) -> [Vec<String>; 2] {
         let prepared = self.ask(1 - case.node, &case.prepare);
         assert!(
             !prepared.iter().any(|reply| reply.starts_with('-')),
             "{prepared:?}"
         );
-        let mut replies = self.ask(case.node, &case.request);
-        if case.request.last().unwrap()[0] == "KELP.ONCE" {
-            replies.extend(self.ask(1 - case.node, &case.request));
-        }
+        let replies = request(self);
         let mut effects = self.ask(1 - case.node, &case.inspect);
         // Messages leave their node before the reply, and need one tick.
         self.cluster.wait(TICK);
@@ -198,6 +243,20 @@ impl Subject {
                 !connection.transfer() && connection.is_closed
             });
         connection.replies()
+    }
+
+    fn ask_client_port(&mut self, words: &Words) -> Vec<String> {
+        let mut connection = self.cluster.connect(2, 1, CLIENT_PORT);
+        connection.greet("", "");
+        connection.imitates_redis_port = true;
+        connection.send(vec![words.clone()]);
+        let mut replies = Vec::new();
+        self.cluster.until(&format!("{words:?}"), &mut |_| {
+            connection.transfer();
+            replies = connection.replies();
+            !replies.is_empty()
+        });
+        replies
     }
 }
 

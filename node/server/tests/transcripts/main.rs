@@ -8,6 +8,7 @@
 )]
 #![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
+mod both_ports;
 mod cluster;
 mod connection;
 mod differential;
@@ -23,6 +24,8 @@ use std::sync::Mutex;
 use std::{env, fs, panic, thread};
 
 use rustix::process::{Resource, Rlimit, setrlimit};
+
+use player::{DataPort, Player};
 
 /// Ends a file whose tasks never become idle, so that its time stands still. A file takes seconds.
 const PROCESSOR_SECONDS_MAX: u64 = 120;
@@ -98,9 +101,13 @@ fn play(path: &Path) {
     let seed = seed();
     let text = fs::read_to_string(path).unwrap();
     kelp_sim_shims::take_over(seed);
-    let mut player = player::Player::new(seed);
-    let outcome = transcript::play(&text, &mut |action| player.act(action));
-    drop(player);
+    let play = |text: &str, port| {
+        let mut player = Player::new(seed, port);
+        transcript::play(text, &mut |action| player.act(action))
+    };
+    let outcome = play(&text, DataPort::Redis);
+    let text = outcome.recording.as_deref().unwrap_or_default();
+    let differences = play(&both_ports::shared_part(text), DataPort::Client).differences;
     kelp_sim_shims::give_back();
     match outcome.recording {
         Some(text) if env::var_os("KELP_UPDATE_GOLDEN").is_some() => fs::write(path, text).unwrap(),
@@ -110,4 +117,9 @@ fn play(path: &Path) {
             outcome.differences.join("\n")
         ),
     }
+    assert!(
+        differences.is_empty(),
+        "through the client port:\n{}",
+        differences.join("\n")
+    );
 }

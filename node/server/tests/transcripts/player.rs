@@ -14,10 +14,19 @@ use crate::notation::{commands, fold, matches, text};
 /// Replies share a line up to this width.
 const LINE_BYTES_MAX: usize = 110;
 
+/// The port of the connections that name none.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum DataPort {
+    #[default]
+    Redis,
+    Client,
+}
+
 /// What lasts from one `cluster` action to the next.
 #[derive(Default)]
 pub(crate) struct Player {
     seed: u64,
+    port: DataPort,
     cluster: Option<Cluster>,
     opened_count: u16,
     variables: BTreeMap<String, String>,
@@ -27,9 +36,10 @@ pub(crate) struct Player {
 }
 
 impl Player {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, port: DataPort) -> Self {
         Self {
             seed,
+            port,
             ..Self::default()
         }
     }
@@ -91,7 +101,7 @@ impl Player {
     fn change_cluster(&mut self, words: &[&str]) -> Option<()> {
         match *words {
             [verb @ ("cluster" | "boot"), count, ref options @ ..] => {
-                *self = Self::new(self.seed);
+                *self = Self::new(self.seed, self.port);
                 self.cluster = Some(Cluster::boot(
                     count.parse().unwrap(),
                     &options.join(" "),
@@ -272,6 +282,7 @@ impl Player {
     fn open(&mut self, name: &str, node: u8, kind: &[&str]) {
         assert!(self.position(name).is_none(), "{name} is open already");
         let (port, login) = match *kind {
+            [] if self.port == DataPort::Client => (CLIENT_PORT, Some(("", ""))),
             [] => (REDIS_PORT, None),
             ["cluster"] => (CLUSTER_PORT, None),
             ["sentinel"] => (SENTINEL_PORT, None),
@@ -284,6 +295,7 @@ impl Player {
         let mut connection = self.cluster().connect(own_port, node, port);
         if let Some((user, password)) = login {
             connection.greet(user, password);
+            connection.imitates_redis_port = kind.is_empty();
         }
         self.cluster().clients.push((name.to_owned(), connection));
     }

@@ -52,7 +52,7 @@ pub(crate) fn play(text: &str, act: &mut dyn FnMut(&str) -> Vec<String>) -> Play
     }
 }
 
-fn is_output(line: &str) -> bool {
+pub(crate) fn is_output(line: &str) -> bool {
     let first = line.split(' ').next().unwrap();
     first == "=" || first.ends_with('<')
 }
