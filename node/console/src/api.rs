@@ -29,7 +29,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
-use kelp_server::access::{AccessGate, AccessRefusal, RightsCheck};
+use kelp_server::access::{AccessGate, RightsCheck};
 use kelp_server::ports::connections::PortContext;
 use kelp_server::ports::http::{Client, Console, ConsoleParts};
 use kelp_server::ports::services::administration::{ShardsReport, SlotSummary};
@@ -91,11 +91,7 @@ impl Call {
             .gate
             .settle(|gate| gate.decide(|rights| Ok(check(rights)?)))
             .await;
-        verdict.map_err(|refusal| self.refused(&refusal))
-    }
-
-    pub(crate) fn refused(&self, refusal: &AccessRefusal) -> ApiError {
-        ApiError::refused(refusal, self.gate.user_name())
+        verdict.map_err(|refusal| ApiError::refused(&refusal))
     }
 }
 

@@ -60,9 +60,9 @@ impl ApiError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "busy", message)
     }
 
-    /// The error for a refusal of a client of `user`.
-    pub fn refused(refusal: &AccessRefusal, user: &str) -> Self {
-        let message = refusal.text(user);
+    /// The error for a refusal.
+    pub fn refused(refusal: &AccessRefusal) -> Self {
+        let message = refusal.text();
         match refusal {
             AccessRefusal::NoLogin => {
                 Self::new(StatusCode::UNAUTHORIZED, "login_required", message)

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::ReadError;
-use kelp_redis::acl::{MissingRight, with_advice};
+use kelp_redis::acl::Refusal;
 use kelp_seams::{Clock, Executor, Rng};
 use kelp_state::ClusterId;
 use kelp_state::access::{AccessTable, Credential, User, UserId};
@@ -84,7 +84,7 @@ pub enum AccessRefusal {
     /// The user is unknown or off, or the password is wrong. Clients must not learn which.
     WrongLogin,
     /// The user lacks a right.
-    Denied(MissingRight),
+    Denied(Box<Refusal>),
     /// This node's table refuses it, but may be outdated.
     Unconfirmed,
     /// Too many logins wait for their hash.
@@ -92,21 +92,25 @@ pub enum AccessRefusal {
 }
 
 impl AccessRefusal {
-    /// The message for a client of `user`, without an error code.
-    pub fn text(&self, user: &str) -> String {
+    /// The message for the client, without an error code.
+    pub fn text(&self) -> String {
         match self {
             Self::NoLogin | Self::WrongLogin => {
                 "login refused: give a user and its password, or the certificate of a user".into()
             }
-            Self::Denied(missing) => {
- with_advice(missing.detailed_text(user), missing.command_rule().as_slice())
-}
+            Self::Denied(refusal) => refusal.detailed_text(),
             Self::Unconfirmed => {
                 "no leader confirms this node's copy of the users; check the credentials or try again"
                     .into()
             }
             Self::Busy => "too many logins wait on this node; try again".into(),
         }
+    }
+}
+
+impl From<Box<Refusal>> for AccessRefusal {
+    fn from(refusal: Box<Refusal>) -> Self {
+        Self::Denied(refusal)
     }
 }
 

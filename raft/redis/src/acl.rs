@@ -28,7 +28,7 @@ pub use key_rule::{KeyAccess, KeyPattern, KeyRule};
 pub(crate) use key_rules::GLOB_RULES_MAX;
 pub use key_rules::{KEY_RULES_MAX, ReadFilter, ReadableKeys};
 pub(crate) use key_use::KeyUse;
-pub use missing::{Denial, MissingRight, ScriptRefusal, with_advice};
+pub use missing::{Denial, MissingRight, Refusal, ScriptRefusal};
 pub use rights::{Rights, RuleError, SELECTORS_MAX};
 pub use scope::{CHANNEL_RULES_MAX, channel_rule};
 pub(crate) use scope::{CHECK_STEPS_MAX, ScopedCall};

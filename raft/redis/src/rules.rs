@@ -257,7 +257,7 @@ rules! {
         pub has_acl_selectors;
         /// A category forbids all commands that it has in Redis.
         pub(crate) forbids_whole_categories;
-        /// The refusal of a script's command names the ACL rule that would allow it.
+        /// The refusal of a script's command names the ACL rules that would allow it.
         pub(crate) advises_in_script_refusals;
         /// Long members of a sorted set with the same start and score are ordered by whole names.
         pub(crate) orders_long_name_ties;

@@ -79,7 +79,7 @@ impl Call {
     /// The rights of the caller.
     pub(super) fn rights(&self) -> Result<&Rights, ApiError> {
         let rights = self.gate.user().map(|user| &*user.rights);
-        rights.ok_or_else(|| self.refused(&AccessRefusal::NoLogin))
+        rights.ok_or_else(|| ApiError::refused(&AccessRefusal::NoLogin))
     }
 
     /// Browsers send a host's cookies to all its ports, so the name tells the nodes apart.
@@ -105,7 +105,7 @@ pub(super) async fn identify(call: &mut Call) -> Result<Option<Response>, ApiErr
     let headers = &call.request.head.headers;
     if headers.get(AUTHORIZATION).is_some_and(client::is_basic) {
         let logged_in = client::log_in(&mut call.gate, headers).await;
-        logged_in.map_err(|refusal| call.refused(&refusal))?;
+        logged_in.map_err(|refusal| ApiError::refused(&refusal))?;
         return Ok(None);
     }
     let (name, now) = (call.cookie_name(), call.node.clock.monotonic());
@@ -116,7 +116,7 @@ pub(super) async fn identify(call: &mut Call) -> Result<Option<Response>, ApiErr
         }
     }
     let has_ended = !call.has_session && cookies(headers, &name).any(|token| !token.is_empty());
-    let refusal = || call.refused(&AccessRefusal::NoLogin).into_response();
+    let refusal = || ApiError::refused(&AccessRefusal::NoLogin).into_response();
     Ok(has_ended.then(|| call.with_cookie("", 0, refusal())))
 }
 
@@ -125,7 +125,7 @@ pub(crate) async fn log_in(mut call: Call) -> Result<Response, ApiError> {
     let login = LoginBody::read(&call.request)?;
     let (user, password) = (login.user.as_bytes(), login.password.as_bytes());
     let logged_in = call.gate.settle(|gate| gate.log_in(user, password)).await;
-    logged_in.map_err(|refusal| call.refused(&refusal))?;
+    logged_in.map_err(|refusal| ApiError::refused(&refusal))?;
     call.end_sessions();
     // An open cluster lets `default` keep a certificate, which a session must not outlive.
     let credential = call.gate.actor().credential;

@@ -99,11 +99,10 @@ impl Access {
         &self,
         table: &AccessTable,
         actor: Actor,
-        check: impl FnOnce(&Rights) -> Result<(), E>,
+        check: impl Fn(&Rights) -> Result<(), E>,
     ) -> Result<(), AccessRefusal> {
         let user = self.user_of(table, &actor.credential);
-        let checked = check(&user.ok_or(AccessRefusal::NoLogin)?.rights);
-        checked.map_err(|missing| AccessRefusal::Denied(missing.into()))
+        Ok(user.ok_or(AccessRefusal::NoLogin)?.rights.advised(check)?)
     }
 
     /// The rights of `actor` in the applied table, for a reply that depends on them.

@@ -176,14 +176,14 @@ impl AccessGate {
         {
             return verdict;
         }
-        let verdict = match self.user.as_ref().map(|user| check(&user.rights)) {
+        let verdict = match self.user.as_ref().map(|user| user.rights.advised(&check)) {
             // The later check uses a table that is new enough, so this one needs no round.
             Some(Ok(RightsCheck::Repeated)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(RightsCheck::Repeated)) => Verdict::Allowed,
             Some(Ok(RightsCheck::Final)) => self.allow_if_newest(),
             Some(Ok(RightsCheck::FinalWithLeader)) => self.allow_only_if_newest(),
-            Some(Err(denial)) => {
-                let verdict = self.refuse_if_newest(AccessRefusal::Denied(denial));
+            Some(Err(refusal)) => {
+                let verdict = self.refuse_if_newest(refusal.into());
                 self.logged(self.user_name().as_bytes(), verdict)
             }
             None => self.refuse_if_newest(AccessRefusal::NoLogin),
@@ -195,10 +195,10 @@ impl AccessGate {
     /// Checks a read again whose view has arrived. The table is then at least as new as the view.
     pub(crate) fn check_again<E: Into<MissingRight>>(
         &self,
-        check: impl FnOnce(&Rights) -> Result<(), E>,
+        check: impl Fn(&Rights) -> Result<(), E>,
     ) -> Result<(), AccessRefusal> {
         let user = self.user.as_ref().ok_or(AccessRefusal::NoLogin)?;
-        let checked = check(&user.rights).map_err(|missing| AccessRefusal::Denied(missing.into()));
+        let checked = user.rights.advised(check).map_err(AccessRefusal::from);
         checked.inspect_err(|refusal| {
             self.access
                 .log_refusal(&self.peer, user.name().as_bytes(), refusal);

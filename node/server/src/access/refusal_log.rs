@@ -61,7 +61,7 @@ impl Access {
     pub(super) fn log_refusal(&self, peer: &Peer, user: &[u8], refusal: &AccessRefusal) {
         let (reason, object) = match refusal {
             AccessRefusal::WrongLogin => ("auth", "AUTH".to_owned()),
-            AccessRefusal::Denied(missing) => missing.log_fields(),
+            AccessRefusal::Denied(refusal) => refusal.missing.log_fields(),
             _ => return,
         };
         let user = str::from_utf8(user).ok();

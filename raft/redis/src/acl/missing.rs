@@ -37,25 +37,12 @@ impl MissingRight {
         format!("User {user} has no permissions to access {object}")
     }
 
-    /// The error reply.
-    pub fn error(&self, user: &str) -> Error {
-        Error::new(format!("NOPERM {}", self.text(user)))
-    }
-
-    /// The rule that grants the command, if that is what the user lacks.
-    pub fn command_rule(&self) -> Option<String> {
-        match self {
-            Self::Basic(Denial::Command(name)) => Some(format!("+{name}")),
-            _ => None,
-        }
-    }
-
     /// The reason and the object of an entry of ACL LOG.
     pub fn log_fields(&self) -> (&'static str, String) {
         match self {
             Self::Basic(Denial::Command(name)) => ("command", (*name).to_owned()),
             Self::Basic(Denial::Key(key)) => ("key", shown(key).into_owned()),
-            Self::Basic(Denial::Range) => ("key", "*".to_owned()),
+            Self::Basic(Denial::Range(_)) => ("key", "*".to_owned()),
             Self::Channel(channel) => ("channel", shown(channel).into_owned()),
             Self::Database(database) => ("database", database.to_string()),
         }
@@ -65,7 +52,7 @@ impl MissingRight {
     pub(super) fn rank(&self) -> u8 {
         match self {
             Self::Basic(Denial::Command(_)) => 0,
-            Self::Basic(Denial::Key(_) | Denial::Range) => 1,
+            Self::Basic(Denial::Key(_) | Denial::Range(_)) => 1,
             Self::Channel(_) | Self::Database(_) => 2,
         }
     }
@@ -75,7 +62,7 @@ impl MissingRight {
         match self {
             Self::Basic(denial) => denial.clone(),
             Self::Channel(channel) => Denial::Key(channel.clone()),
-            Self::Database(_) => Denial::Range,
+            Self::Database(_) => Denial::ALL_KEYS,
         }
     }
 }
@@ -93,11 +80,26 @@ pub enum Denial {
     Command(&'static str),
     /// Access to this key.
     Key(Bytes),
-    /// Access to a range, or to all keys.
-    Range,
+    /// Access to a range of keys, which all have this prefix.
+    Range(Bytes),
 }
 
 impl Denial {
+    /// Access to all keys.
+    pub const ALL_KEYS: Self = Self::Range(Bytes::new());
+
+    /// Access to the keys from `start` up to `end`, which is excluded.
+    pub(super) fn of_range(start: &[u8], end: Option<&[u8]>) -> Self {
+        let end = end.unwrap_or_default();
+        let common = std::iter::zip(start, end).take_while(|(a, b)| a == b).count();
+        let ends_behind_prefix = matches!(
+            (&start[common..], &end[common..]),
+            ([first, ..], [after]) if first.checked_add(1) == Some(*after)
+        );
+        let prefix = &start[..common + usize::from(ends_behind_prefix)];
+        Self::Range(Bytes::copy_from_slice(prefix))
+    }
+
     /// The text of Redis 7.2, without its code. It names no key.
     pub fn text(&self, user: &str) -> String {
         match self {
@@ -105,7 +107,7 @@ impl Denial {
                 format!("User {user} has no permissions to run the '{name}' command")
             }
             Self::Key(_) => "No permissions to access a key".to_owned(),
-            Self::Range => "No permissions to access all keys that the request covers".to_owned(),
+            Self::Range(_) => "No permissions to access all keys that the request covers".to_owned(),
         }
     }
 
@@ -132,11 +134,38 @@ pub struct ScriptRefusal {
     pub object: String,
 }
 
-/// Ends the text of a refusal with the rules that would allow the command, if there are any.
-pub fn with_advice(text: String, rules: &[String]) -> String {
-    match rules {
-        [] => text,
-        [rule] => format!("{text}; it needs the rule {rule}"),
-        _ => format!("{text}; it needs the rules {}", rules.join(" ")),
+/// A missing right, with advice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The user that lacks it.
+    pub user: String,
+    /// The first right that the check has missed.
+    pub missing: MissingRight,
+    /// The rules with which ACL SETUSER would allow the request; none if they were not found.
+    pub rules: Vec<String>,
+}
+
+impl Refusal {
+    /// [`MissingRight::text`] with the advice.
+    pub fn text(&self) -> String {
+        self.with_advice(self.missing.text(&self.user))
+    }
+
+    /// [`MissingRight::detailed_text`] with the advice.
+    pub fn detailed_text(&self) -> String {
+        self.with_advice(self.missing.detailed_text(&self.user))
+    }
+
+    /// The error reply.
+    pub fn error(&self) -> Error {
+        Error::new(format!("NOPERM {}", self.text()))
+    }
+
+    fn with_advice(&self, text: String) -> String {
+        match &self.rules[..] {
+            [] => text,
+            [rule] => format!("{text}; it needs the rule {rule}"),
+            rules => format!("{text}; it needs the rules {}", rules.join(" ")),
+        }
     }
 }

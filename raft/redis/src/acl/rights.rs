@@ -252,8 +252,9 @@ impl Rights {
     ) -> Result<(), MissingRight> {
         self.check_any(|own| {
             own.check_action(action)?;
-            let is_allowed = own.allow_range(range, access);
-            is_allowed.then_some(()).ok_or(Denial::Range)?;
+            if !own.allow_range(range, access) {
+                return Err(Denial::of_range(range.0, range.1).into());
+            }
             own.scope.check_database(database)
         })
     }
@@ -264,7 +265,7 @@ impl Rights {
         let is_allowed = self.selectors().any(|own| {
             own.allow(action) && own.allow_all_keys(access) && own.allow_all_databases()
         });
-        is_allowed.then_some(()).ok_or(Denial::Range)
+        is_allowed.then_some(()).ok_or(Denial::ALL_KEYS)
     }
 
     /// Checks that some selector has a database. It does not replace the check of a key.

@@ -215,15 +215,15 @@ impl Selector {
                 .keys
                 .allow_range(&start, end.as_deref(), KeyAccess::Read)
         {
-            return Err(Denial::Range);
+            return Err(Denial::of_range(&start, end.as_deref()));
         }
         if reads_by_pattern(command, arguments) && !self.keys.allow_all(KeyAccess::Read) {
-            return Err(Denial::Range);
+            return Err(Denial::ALL_KEYS);
         }
         match KeyUse::of(command, arguments) {
             KeyUse::Nothing => Ok(()),
             KeyUse::All(access) if self.keys.allow_all(access) => Ok(()),
-            KeyUse::All(_) => Err(Denial::Range),
+            KeyUse::All(_) => Err(Denial::ALL_KEYS),
             KeyUse::Named(first, _) if matches!(spec.keys, Keys::OneKey) => arguments
                 .get(1)
                 .map_or(Ok(()), |key| self.check_access(key, first)),

@@ -262,12 +262,47 @@ proptest! {
     ) {
         let (mut own, words) = (rights(&line), split(command));
         let command = Command::resolve(&words).unwrap();
-        let rules = own.rules_for(0, command, &words);
+        let rules = advice(&own, |own| own.check_in(0, command, &words));
         prop_assert_eq!(rules.is_empty(), own.check_in(0, command, &words).is_ok());
         for rule in rules {
             own.apply(rule.as_bytes()).unwrap();
         }
         prop_assert_eq!(own.check_in(0, command, &words), Ok(()));
+    }
+}
+
+fn advice(own: &Rights, check: impl Fn(&Rights) -> Result<(), MissingRight>) -> Vec<String> {
+    own.advised(check).err().map_or_default(|refusal| refusal.rules)
+}
+
+#[test]
+fn the_advice_for_a_range_names_its_prefix() {
+    let own = rights("+@all ~a");
+    for (start, end, expected) in [
+        ("b:", Some("b;"), "%R~b:*"),
+        ("b:5", Some("b;"), "%R~b:*"),
+        ("b:1", Some("b:7"), "%R~b:*"),
+        ("b", Some("b:"), "%R~b*"),
+        ("b", Some("d"), "%R~*"),
+        ("b", None, "%R~*"),
+    ] {
+        let range = (start.as_bytes(), end.map(str::as_bytes));
+        let check = |own: &Rights| own.check_range(Action::Scan, 0, range, KeyAccess::Read);
+        assert_eq!(advice(&own, check), [expected], "{start} to {end:?}");
+    }
+}
+
+#[test]
+fn the_refusal_in_a_script_names_all_rules_that_its_command_needs() {
+    for (call, expected) in [
+        ("'get', 'b'", "key; it needs the rule %R~b "),
+        ("'del', 'b'", "command; it needs the rules +del ~b "),
+        ("'publish', 'b', 'm'", "channel; it needs the rule &b "),
+        ("'select', 2", "database; it needs the rule db=0,2 "),
+    ] {
+        let script = eval(&format!("redis.call({call})"));
+        let reply = reply("+@all -del ~a resetchannels db=0", &script);
+        assert!(reply.contains(expected), "{call}: {reply}");
     }
 }
 

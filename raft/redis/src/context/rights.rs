@@ -3,12 +3,16 @@
 use bytes::Bytes;
 
 use super::Context;
-use crate::acl::{CHECK_STEPS_MAX, MissingRight, Rights, ScopedCall, ScriptRefusal, with_advice};
+use crate::acl::{CHECK_STEPS_MAX, MissingRight, Rights, ScopedCall, ScriptRefusal};
 use crate::table::Spec;
 use crate::{Error, Request, Result};
 
-/// The refusals of one request that ACL LOG gets. A script can catch any number of them.
+/// The refusals of one request that ACL LOG gets, and that have advice. A script can catch any
+/// number of them.
 const SCRIPT_REFUSALS_MAX: usize = 16;
+
+/// The work of trying one rule for the advice of such a refusal: it copies all rules of the user.
+const TRIED_RULE_WORK: u64 = 256 << 10;
 
 impl Context<'_> {
     #[inline]
@@ -22,7 +26,7 @@ impl Context<'_> {
         self.charge(CHECK_STEPS_MAX - steps)?;
         checked.map_err(|missing| {
             self.denial = Some(missing.to_denial());
-            missing.error(rights.user())
+            Error::new(format!("NOPERM {}", missing.text(rights.user())))
         })
     }
 
@@ -31,6 +35,7 @@ impl Context<'_> {
         let Some((missing, rights)) = self.missing_right(spec, arguments)?.zip(self.rights) else {
             return Ok(());
         };
+        let mut text = missing.text(rights.user());
         if self.script_refusals.len() < SCRIPT_REFUSALS_MAX {
             let (reason, object) = missing.log_fields();
             self.script_refusals.push(ScriptRefusal {
@@ -38,11 +43,32 @@ impl Context<'_> {
                 reason,
                 object,
             });
+            if self.rules.advises_in_script_refusals() {
+                text = self.advised_text(rights, missing, spec, arguments)?;
+            }
         }
-        let rule = missing.command_rule();
-        let rule = rule.filter(|_| self.rules.advises_in_script_refusals());
-        let text = with_advice(missing.text(rights.user()), rule.as_slice());
         Err(Error::new(format!("ERR ACL failure in script: {text}")))
+    }
+
+    fn advised_text(
+        &self,
+        rights: &Rights,
+        missing: MissingRight,
+        spec: &Spec,
+        arguments: &[Bytes],
+    ) -> Result<String> {
+        let call = ScopedCall {
+            database: self.database,
+            command: spec.command(),
+            arguments,
+        };
+        let (mut steps, mut work) = (CHECK_STEPS_MAX, 0);
+        let refusal = rights.refusal(missing, &mut |tried| {
+            work += TRIED_RULE_WORK + tried.glob_work(arguments);
+            tried.check_within(call, &mut steps).err()
+        });
+        self.charge(work + CHECK_STEPS_MAX - steps)?;
+        Ok(refusal.text())
     }
 
     /// The right that the user lacks for a command of a script. Matching is charged.

@@ -95,7 +95,7 @@ impl Callers {
     /// As on a node, the client of a session that has ended does not continue as `default`.
     pub(super) fn refuse_ended_session(&self) -> Response {
         let cookie = cookie(&self.cookie_name, "", 0, false);
-        let error = ApiError::refused(&AccessRefusal::NoLogin, "");
+        let error = ApiError::refused(&AccessRefusal::NoLogin);
         ([(SET_COOKIE, cookie)], error).into_response()
     }
 
@@ -111,7 +111,7 @@ impl Callers {
         let (mut fields, mut caller) = self.query(&identity.request(), &identity).await?;
         // A name with a colon would end there, and log in as another user.
         if caller["user"] != *user {
-            return Err(ApiError::refused(&AccessRefusal::WrongLogin, ""));
+            return Err(ApiError::refused(&AccessRefusal::WrongLogin));
         }
         self.end_session(&self.identify(&request.head.headers).unwrap_or_default());
         caller["session"] = true.into();
@@ -198,7 +198,7 @@ impl Callers {
             self.remember(identity, None);
             if identity.session.is_some() {
                 self.end_session(identity);
-                return Err(ApiError::refused(&AccessRefusal::NoLogin, ""));
+                return Err(ApiError::refused(&AccessRefusal::NoLogin));
             }
         }
         Ok(answer)

@@ -467,7 +467,7 @@ impl Session {
     }
 
     fn deny(&mut self, mark: RequestMark, refusal: &AccessRefusal) {
-        let text = refusal.text(self.gate.user_name());
+        let text = refusal.text();
         self.replies.refuse(mark, status_of(refusal), &text);
     }
 }

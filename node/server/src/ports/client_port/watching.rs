@@ -119,7 +119,7 @@ impl WatchJob {
                 return (Shortage::Busy.served(), None);
             }
             Err(WatchFailure::Refused(refusal)) => {
-                answer_of(&self.port.access, actor, refusal.into())
+                answer_of(refusal.into())
             }
             Err(WatchFailure::Read(ChangeFailure::Trimmed(Trimmed { kept_from }))) => {
                 let text = format!(

@@ -135,7 +135,7 @@ fn refuse(refusal: &AccessRefusal, gate: &AccessGate) -> Response {
         }
     };
     let close = gate.is_ended().then_some([(CONNECTION, "close")]);
-    let text = refusal.text(gate.user_name()) + "\n";
+    let text = refusal.text() + "\n";
     (status, header, close, text).into_response()
 }
 

@@ -1,6 +1,5 @@
 //! Turns the outcomes of writes, and the refusals of the lane, into replies and failures.
 
-use kelp_redis::acl::{MissingRight, with_advice};
 use kelp_state::{CommandReply, LARGE_VALUE_BYTES_MAX, ReplyStatus};
 use kelp_wire::{RespEncoder, Status};
 
@@ -72,25 +71,17 @@ pub(super) fn lane_failure(refusal: LaneRefusal, port: &PortContext) -> Failure 
     }
 }
 
-/// The failure of a login or a command of `user` that access control has refused.
-pub(super) fn access_failure(refusal: &access::AccessRefusal, user: &str) -> Failure {
+/// The failure of a login or a command that access control has refused.
+pub(super) fn access_failure(refusal: &access::AccessRefusal) -> Failure {
     match refusal {
         access::AccessRefusal::NoLogin => Failure::NO_LOGIN,
         access::AccessRefusal::WrongLogin => {
             Failure::of("WRONGPASS invalid username-password pair or user is disabled.")
                 .caused_by(Status::Refused)
         }
-        access::AccessRefusal::Denied(missing) => {
-            denial_failure(missing, user, missing.command_rule().as_slice())
-        }
-        temporary => Failure::unavailable(temporary.text(user)),
+        access::AccessRefusal::Denied(refusal) => refusal.error().into(),
+        temporary => Failure::unavailable(temporary.text()),
     }
-}
-
-/// The refusal of a command that `rules` would allow.
-pub(super) fn denial_failure(missing: &MissingRight, user: &str, rules: &[String]) -> Failure {
-    let text = with_advice(missing.text(user), rules);
-    kelp_redis::Error::new(format!("NOPERM {text}")).into()
 }
 
 /// The failure in a reply of the state machine, if it has one.

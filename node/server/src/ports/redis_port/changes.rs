@@ -63,8 +63,8 @@ pub(super) async fn changes(
     let (changes, through) = reader.page(&mut share).await.map_err(error_of)?;
     // The users are published before the changes of their entry, so this sees every earlier one.
     let rights = rights_of(context, call.credential)?;
-    let checked = rights.check_request_in(call.database, &call.request);
-    checked.map_err(|missing| missing.error(rights.user()))?;
+    let checked = rights.advised(|own| own.check_request_in(call.database, &call.request));
+    checked.map_err(|refusal| refusal.error())?;
     let entries = Reply::Array(changes.into_iter().map(entry).collect());
     let mut executed = call.answered(&Reply::Array(vec![revision_reply(through.get()), entries]));
     if let Some(share) = share {

@@ -162,8 +162,8 @@ impl RedisContext {
         arguments: &[Bytes],
     ) -> Result<UserView> {
         let (view, rights) = (self.view().await?, rights_of(self, credential)?);
-        let checked = rights.check_in(database, command, arguments);
-        checked.map_err(|denial| denial.error(rights.user()))?;
+        let checked = rights.advised(|own| own.check_in(database, command, arguments));
+        checked.map_err(|refusal| refusal.error())?;
         check_read(&self.replica().raft, |served| {
             served.check_command(database, command, arguments, Coverage::OwnShard)
         })?;

@@ -112,11 +112,11 @@ impl Part<'_> {
             reverse: query.is_reverse,
         };
         if command.is_none() {
-            let checked = check_range(&rights, range.database, &range.start, &range.end);
-            let checked = checked.and_then(|()| rights.check_named_database(range.database));
-            checked.map_err(|missing| {
-                Failure::with_status(Status::Refused, missing.detailed_text(rights.user()))
-            })?;
+            let checked = rights.advised(|own| {
+                check_range(own, range.database, &range.start, &range.end)?;
+                own.check_named_database(range.database)
+            });
+            checked.map_err(|refusal| Failure::with_status(Status::Refused, refusal.detailed_text()))?;
         }
         let job = ScanJob {
             range,
@@ -338,8 +338,8 @@ impl Part<'_> {
             .ok_or_else(|| Failure::with_status(Status::Refused, "the user is gone"))?
             .rights;
         if let Some(command) = command {
-            let checked = rights.check_in(self.query.database, command, &self.query.words);
-            checked.map_err(|missing| missing.error(rights.user()))?;
+            let checked = rights.advised(|own| own.check_in(self.query.database, command, &self.query.words));
+            checked.map_err(|refusal| refusal.error())?;
         }
         let rights = Arc::clone(rights);
         self.check_slots(command)

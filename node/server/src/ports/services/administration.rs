@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::Services;
 use super::members::Answer;
 use super::shards;
-use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit, audit_page_in_time};
+use crate::access::{AccessError, AccessRefusal, Actor, UserEdit, audit_page_in_time};
 use crate::ports::connections::VisibleKeys;
 
 pub use super::shards::{
@@ -63,19 +63,14 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 pub(crate) async fn serve(services: &Services, actor: Actor, request: AccessRequest) -> Answer {
     match execute(services, actor, request).await {
         Ok(text) => Answer::new(Status::Ok, text),
-        Err(error) => answer_of(&services.port.access, actor, error),
+        Err(error) => answer_of(error),
     }
 }
 
 /// The status and the message of a failed request.
-pub(crate) fn answer_of(access: &Access, actor: Actor, error: AccessError) -> Answer {
+pub(crate) fn answer_of(error: AccessError) -> Answer {
     match error {
-        AccessError::Refused(refusal) => {
-            let table = access.table();
-            let user = table.user_of(&actor.credential);
-            let text = refusal.text(user.map_or("", |user| user.name()));
-            Answer::new(status_of(&refusal), text)
-        }
+        AccessError::Refused(refusal) => Answer::new(status_of(&refusal), refusal.text()),
         AccessError::Invalid(text) => Answer::new(Status::BadRequest, text),
         AccessError::Unavailable(text) => Answer::new(Status::Unavailable, text),
         AccessError::Unconfirmed(text) => Answer::new(Status::OutcomeUnknown, text),

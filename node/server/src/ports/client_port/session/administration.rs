@@ -69,7 +69,7 @@ pub(super) fn change_members(
             .access
             .record(actor, &check, &format!("members {change}"))
             .await;
-        recorded.map_err(|error| unrecorded(port, actor, error))?;
+        recorded.map_err(|error| unrecorded(port, error))?;
         let answer = services.members.serve(json.clone(), deadline).await;
         tracing::info!(
             target: AUDIT_TARGET,
@@ -87,7 +87,7 @@ pub(super) fn change_members(
 pub(super) fn slow_log_for(port: &PortContext, actor: Actor, report: &str) -> Served {
     let rights = match port.access.rights_of(actor) {
         Ok(rights) => rights,
-        Err(refusal) => return served(answer_of(&port.access, actor, refusal.into())),
+        Err(refusal) => return served(answer_of(refusal.into())),
     };
     let shown = hide_slow_keys(report, &VisibleKeys::of(&rights));
     shown.map(Bytes::from).map_err(|_| {
@@ -113,7 +113,7 @@ pub(super) fn backup(
         } else if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
             tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
             let recorded = port.access.record(actor, &check_backup, "backup").await;
-            recorded.map_err(|error| unrecorded(port, actor, error))?;
+            recorded.map_err(|error| unrecorded(port, error))?;
         } else if wanted.is_some() {
             // Without a majority the record is never committed, so only this line remains.
             tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a stale backup");
@@ -141,7 +141,7 @@ fn admit_export(
     selection: &Selection,
 ) -> Result<DataKinds, Refusal> {
     let rights = port.access.rights_of(actor);
-    let rights = rights.map_err(|refusal| unrecorded(port, actor, refusal.into()))?;
+    let rights = rights.map_err(|refusal| unrecorded(port, refusal.into()))?;
     tracing::info!(target: AUDIT_TARGET, by = %caller, "a client exports");
     // Audit records are few. Users who may only read, and small exports, must not displace them.
     if check_backup(&rights).is_ok() && selection.prefix.is_empty() {
@@ -171,10 +171,10 @@ fn served(Answer { status, text }: Answer) -> Served {
 
 /// The refusal of a request whose audit record was not written. Without a leader it names the
 /// voters that do not answer, as that of any other request does.
-fn unrecorded(port: &PortContext, actor: Actor, error: AccessError) -> Refusal {
+fn unrecorded(port: &PortContext, error: AccessError) -> Refusal {
     if matches!(error, AccessError::Unavailable(_)) && port.replica.leadership.is_lost() {
         return (Status::NoLeader, port.view.hints().no_leader_text.clone());
     }
-    let Answer { status, text } = answer_of(&port.access, actor, error);
+    let Answer { status, text } = answer_of(error);
     (status, text)
 }

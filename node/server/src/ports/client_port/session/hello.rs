@@ -119,7 +119,7 @@ fn log_in(
         let detail = "it has neither a certificate nor a login";
         count_rejection(port, caller, HandshakeRefusal::NoCertificate, detail);
     }
-    Some(Err((super::status_of(&refusal), refusal.text(""))))
+    Some(Err((super::status_of(&refusal), refusal.text())))
 }
 
 fn count_rejection(port: &PortContext, caller: &Caller, reason: HandshakeRefusal, detail: &str) {

@@ -98,21 +98,21 @@ impl Login {
         waits
     }
 
-    pub(crate) fn outcome_of(&self, verdict: Verdict) -> Option<Result<()>> {
+    pub(crate) fn outcome_of(verdict: Verdict) -> Option<Result<()>> {
         match verdict {
             Verdict::Allowed => Some(Ok(())),
             Verdict::Later => None,
-            Verdict::Refused(refusal) => Some(Err(access_failure(&refusal, self.gate.user_name()))),
+            Verdict::Refused(refusal) => Some(Err(access_failure(&refusal))),
         }
     }
 
     /// Checks a command that has waited since `check`.
     pub(crate) fn check_again<E: Into<MissingRight>>(
         &self,
-        check: impl FnOnce(&Rights) -> Result<(), E>,
+        check: impl Fn(&Rights) -> Result<(), E>,
     ) -> Result<()> {
         let checked = self.gate.check_again(check);
-        checked.map_err(|refusal| access_failure(&refusal, self.gate.user_name()))
+        checked.map_err(|refusal| access_failure(&refusal))
     }
 
     /// The rights for a read that has passed [`Login::check_again`].

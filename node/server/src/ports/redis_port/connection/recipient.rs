@@ -87,11 +87,11 @@ impl Recipient {
         let monitor = self.client.details().is_monitor;
         let monitor = monitor.then(|| vec!["monitor".into()]);
         let others = monitor.into_iter().chain(self.tracking.command());
-        let mut commands = self.subscribed.commands().chain(others);
+        let commands: Vec<_> = self.subscribed.commands().chain(others).collect();
         let check = |rights: &Rights| {
-            commands.try_for_each(|arguments| match Command::resolve(&arguments) {
+            commands.iter().try_for_each(|arguments| match Command::resolve(arguments) {
                 Ok(command) => {
-                    check_rights(rights, database, command, &arguments, self.is_sentinel)
+                    check_rights(rights, database, command, arguments, self.is_sentinel)
                 }
                 Err(_) => unreachable!("the connection has run this command"),
             })

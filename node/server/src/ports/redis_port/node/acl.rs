@@ -54,7 +54,7 @@ pub(crate) async fn acl(
     let check = |rights: &Rights| rights.check_command(spec, arguments);
     let table = async || {
         let table = context.port.access.authorize(actor, &check).await;
-        table.map_err(|error| access_error(context, actor, error))
+        table.map_err(access_error)
     };
     Ok(match command {
         AclCommand::Help => table::find(b"acl").map_or(Reply::Null, table::help_of),
@@ -66,7 +66,7 @@ pub(crate) async fn acl(
             let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
             let names: Vec<_> = names.map(str::to_owned).collect();
             let count = context.port.access.delete_users(actor, &names).await;
-            Reply::count(count.map_err(|error| access_error(context, actor, error))?)
+            Reply::count(count.map_err(access_error)?)
         }
         AclCommand::Users => Reply::bulks(table().await?.users().map(|user| bytes(user.name()))),
         AclCommand::List => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
@@ -94,7 +94,7 @@ pub(crate) async fn set_user(
         .access
         .edit_user(actor, &check, &edit, None)
         .await;
-    edited.map_err(|error| access_error(context, actor, error))?;
+    edited.map_err(access_error)?;
     Ok(Reply::ok())
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn authorize(
 ) -> Result<Arc<AccessTable>> {
     let check = |rights: &Rights| rights.check(action);
     let table = context.port.access.authorize(actor, &check).await;
-    table.map_err(|error| access_error(context, actor, error))
+    table.map_err(access_error)
 }
 
 /// Refuses a CLIENT KILL that names an unknown user.
@@ -119,12 +119,9 @@ pub(crate) fn check_killed_user(context: &RedisContext, filters: &[Bytes]) -> Re
     }
 }
 
-pub(crate) fn access_error(context: &RedisContext, actor: Actor, error: AccessError) -> Failure {
+pub(crate) fn access_error(error: AccessError) -> Failure {
     match error {
-        AccessError::Refused(refusal) => match rights_of(context, actor.credential) {
-            Ok(rights) => access_failure(&refusal, rights.user()),
-            Err(no_login) => no_login,
-        },
+        AccessError::Refused(refusal) => access_failure(&refusal),
         AccessError::Invalid(text) => Failure::new(format!("ERR {text}")),
         AccessError::Unavailable(text) => Failure::unavailable(format!("{text}; not executed")),
         AccessError::Unconfirmed(text) => Failure::unknown(text),

@@ -60,5 +60,5 @@ pub(crate) async fn record_backup(
         .access
         .record(actor, &check_backup, command)
         .await;
-    recorded.map_err(|error| access_error(context, actor, error))
+    recorded.map_err(access_error)
 }

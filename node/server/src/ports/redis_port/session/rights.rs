@@ -13,11 +13,11 @@ use kelp_wire::Status;
 
 use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::answer::{FULL, denial_failure};
+use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::greetings::Hello;
-use crate::ports::redis_port::connection::login::runs_on_node;
+use crate::ports::redis_port::connection::login::{Login, runs_on_node};
 use crate::ports::redis_port::node::acl::is_default_open;
 use crate::ports::redis_port::node::sentinel::check_rights;
 use crate::ports::redis_port::order::Order;
@@ -118,14 +118,7 @@ fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> O
         parts.connection.client.wake();
         return None;
     }
-    if let Verdict::Refused(AccessRefusal::Denied(missing)) = &verdict
-        && let Some(user) = parts.connection.login.gate.user()
-        && let rules = user.rights.rules_for(selected, command, arguments)
-        && !rules.is_empty()
-    {
-        return Some(Err(denial_failure(missing, user.name(), &rules)));
-    }
-    parts.connection.login.outcome_of(verdict)
+    Login::outcome_of(verdict)
 }
 
 /// AUTH [user] password. `None`: it must be presented again.
@@ -161,7 +154,7 @@ fn check_hello(
             Verdict::Refused(AccessRefusal::NoLogin) => Some(Err(
                 Failure::of(HELLO_WITHOUT_LOGIN).caused_by(Status::Refused)
             )),
-            verdict => connection.login.outcome_of(verdict),
+            verdict => Login::outcome_of(verdict),
         },
     }
 }
@@ -195,7 +188,7 @@ fn log_in(
         }
         connection.follow_user(replies);
     }
-    connection.login.outcome_of(verdict)
+    Login::outcome_of(verdict)
 }
 
 /// The commands of transactions only lead to a request, which is checked again.

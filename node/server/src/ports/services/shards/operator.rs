@@ -101,7 +101,7 @@ pub(crate) async fn execute(
         }
         rights.check(Action::SlowLog)?;
         let reads_all = VisibleKeys::of(rights).has_all();
-        reads_all.then_some(()).ok_or(Denial::Range)
+        reads_all.then_some(()).ok_or(Denial::ALL_KEYS)
     };
     // This also brings the node up to date.
     let port = &services.port;
