@@ -259,6 +259,8 @@ rules! {
         pub(crate) forbids_whole_categories;
         /// The refusal of a script's command names the ACL rules that would allow it.
         pub(crate) advises_in_script_refusals;
+        /// PUBLISH fails where it would count a pattern that may not match.
+        pub(crate) counts_receivers_exactly;
         /// Long members of a sorted set with the same start and score are ordered by whole names.
         pub(crate) orders_long_name_ties;
         /// A function that changes the state of its library's top level gets an error.

@@ -23,9 +23,14 @@ const VERSION: u8 = 1;
 /// Patterns share a row if this much of their literal start is equal. A `u64` has a bit for each length.
 const PREFIX_BYTES_MAX: usize = 63;
 
-/// The matching steps of one message: a few milliseconds. A pattern beyond them counts as matching,
-/// so that a subscriber cannot make the scripts of other clients fail.
-const MATCH_STEPS_MAX: u64 = 1 << 20;
+/// The matching steps of one message: many times what full rows of ordinary patterns take.
+const MATCH_STEPS_MAX: u64 = 1 << 24;
+
+/// The same by the older rule, in which a pattern beyond them counts as matching.
+const ESTIMATE_STEPS_MAX: u64 = 1 << 20;
+
+const UNCOUNTED: &str = "ERR too many or too slow pattern subscriptions may match this channel to \
+                         count them in a script or transaction; nothing was published";
 
 /// The work of reading one pattern of a row, besides its bytes and its steps.
 const PATTERN_WORK: u64 = 16;
@@ -79,7 +84,13 @@ pub(crate) fn receivers(context: &Context<'_>, channel: &[u8], is_sharded: bool)
         return subscribers(context, &nodes, Topic::Shard, channel);
     }
     let mut count = subscribers(context, &nodes, Topic::Channel, channel)?;
-    let mut steps = MATCH_STEPS_MAX;
+    let is_exact = context.rules.counts_receivers_exactly();
+    let steps_max = if is_exact {
+        MATCH_STEPS_MAX
+    } else {
+        ESTIMATE_STEPS_MAX
+    };
+    let mut steps = steps_max;
     for listed in &nodes {
         let lengths = 0..=channel.len().min(PREFIX_BYTES_MAX);
         for length in lengths.filter(|length| listed.prefix_lengths >> length & 1 == 1) {
@@ -88,13 +99,18 @@ pub(crate) fn receivers(context: &Context<'_>, channel: &[u8], is_sharded: bool)
             while !patterns.is_empty() {
                 context.charge(PATTERN_WORK)?;
                 let (own, pattern) = (take_varint(&mut patterns)?, take_sized(&mut patterns)?);
-                if Glob::from(pattern).matches_within(channel, &mut steps) != Some(false) {
+                let matches = Glob::from(pattern).matches_within(channel, &mut steps);
+                if is_exact && (own == 0 || matches.is_none()) {
+                    context.charge(steps_max - steps)?;
+                    return Err(Error::of(UNCOUNTED));
+                }
+                if matches != Some(false) {
                     count = count.saturating_add(own);
                 }
             }
         }
     }
-    context.charge(MATCH_STEPS_MAX - steps)?;
+    context.charge(steps_max - steps)?;
     Ok(count)
 }
 

@@ -400,12 +400,37 @@ fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     }
 }
 
-/// The message is dropped: each replica would repeat it, also when it replays its log.
+/// Each replica logs the message. That may not depend on the node's log level, so nothing is charged.
 fn log(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     match first_integer(vm) {
         (..2, _) => raise(vm, "redis.log() requires two arguments or more."),
         (_, None) => raise(vm, "First argument must be a number (log level)."),
-        (_, Some(0..=3)) => Ok(()),
+        (_, Some(0 | 1)) => {
+            tracing::debug!(text = ?logged_text(vm), "a script logs");
+            Ok(())
+        }
+        (_, Some(2 | 3)) => {
+            tracing::info!(text = ?logged_text(vm), "a script logs");
+            Ok(())
+        }
         _ => raise(vm, "Invalid debug level."),
     }
+}
+
+/// The start of the strings and numbers behind the level.
+fn logged_text(vm: &Vm<'_>) -> String {
+    const BYTES_MAX: usize = 1_024;
+    let mut bytes = Vec::new();
+    for value in vm.arguments().iter().skip(1).take(BYTES_MAX) {
+        match *value {
+            Value::String(id) => {
+                bytes.extend(vm.text(id).iter().take(BYTES_MAX.saturating_sub(bytes.len())));
+            }
+            // `Vm::to_text` would count steps.
+            Value::Number(number) if bytes.len() < BYTES_MAX => bytes.extend(number.to_string().bytes()),
+            _ => continue,
+        }
+        bytes.push(b' ');
+    }
+    String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned()
 }

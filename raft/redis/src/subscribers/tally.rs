@@ -17,8 +17,7 @@ const UPDATE_BYTES_TARGET: usize = 256 << 10;
 /// What a row adds to an update besides its bytes. An update therefore has at most 4,096 rows.
 const ROW_OVERHEAD_BYTES: usize = 64;
 
-/// The patterns of one row, which each message with their prefix reads: some thousands. Further
-/// ones count for every channel with that prefix.
+/// The patterns of one row, which each message with their prefix reads: some thousands.
 const PATTERNS_BYTES_MAX: usize = 128 << 10;
 
 /// The subscriptions of one node. Its size is bounded by those that exist and those in the log.
@@ -133,6 +132,9 @@ impl Tally {
         if others > 0 {
             put_varint(&mut value, others);
             put_sized(&mut value, &join(&[&row[1..], b"*"]));
+            // A count of 0 marks the row as incomplete.
+            put_varint(&mut value, 0);
+            put_sized(&mut value, b"");
         }
         value.into()
     }

@@ -149,16 +149,25 @@ fn an_update_is_bounded_and_confirms_only_the_changes_that_it_has() {
 }
 
 #[test]
-fn patterns_over_the_limits_count_as_matching_and_fail_no_script() {
+fn patterns_over_the_limits_give_an_error_in_place_of_a_wrong_count() {
     let mut server = Server::new();
     let (long, slow) = ("?".repeat(200_000), format!("*{}b", "a".repeat(2_000)));
     let patterns = [format!("long{long}"), format!("slow{slow}")];
     let patterns = patterns.each_ref().map(|own| (Topic::Pattern, &own[..]));
     Node::with(1, &patterns).report(&mut server);
-    server.check("publish longer m", ":1");
-    server.check("publish slower m", ":0");
-    let channel = format!("slow{}", "a".repeat(10_000));
-    server.check(&format!("publish {channel} m"), ":1");
+    let slowest = format!("slow{}", "a".repeat(20_000));
+    let publish = |server: &mut Server, channel: &str| {
+        let outcome = server.call(vec!["publish".into(), channel.to_owned().into(), "m".into()]);
+        (outcome.reply, outcome.events.len())
+    };
+    let error = (Reply::from(Error::of(UNCOUNTED)), 0);
+    assert_eq!(publish(&mut server, "longer"), error);
+    assert_eq!(publish(&mut server, &slowest), error);
+    assert_eq!(publish(&mut server, "slower"), (Reply::Integer(0), 1));
+
+    server.features = last_without(Rules::counts_receivers_exactly);
+    assert_eq!(publish(&mut server, "longer"), (Reply::Integer(1), 1));
+    assert_eq!(publish(&mut server, &slowest), (Reply::Integer(1), 1));
 }
 
 proptest! {
