@@ -12,6 +12,7 @@ use crate::keys::transfer::Verb;
 use crate::own::KeyRange;
 use crate::route::{DirectCommand, NodeCommand, Opcode, Pop, Route, TransactionCommand};
 use crate::rules::Rule;
+use crate::shard::has_only_one_key;
 use crate::table::{Flag, Spec};
 use crate::{Context, Reply, Result, arguments};
 
@@ -217,6 +218,27 @@ impl Command {
     #[inline]
     pub fn may_write(&self) -> bool {
         self.has(Flag::Write) || (self.has(Flag::MayWrite) && !self.has(Flag::ReadOnly))
+    }
+
+    /// Whether `maxmemory` holds it back.
+    pub fn adds_data(&self) -> bool {
+        let is_refused_when_full = self.has(Flag::DenyOom) && self.pop().is_none();
+        self.may_write() && (self.route == Route::ViewThenLog || is_refused_when_full)
+    }
+
+    /// Whether it adds data, and its own size does not bound how much.
+    pub fn stores_any_amount(&self) -> bool {
+        self.adds_data()
+            && match self.group {
+                // They have an offset.
+                Group::Bitmap => true,
+                Group::String => self.name == "setrange",
+                Group::Stream => false,
+                Group::Geo | Group::Hash | Group::List | Group::Set | Group::SortedSet => {
+                    !has_only_one_key(self)
+                }
+                _ => self.route == Route::Staged || !has_only_one_key(self),
+            }
     }
 
     /// Whether it is EVAL, EVALSHA or FCALL, in either form.

@@ -183,6 +183,11 @@ pub fn key_hash(database: u8, key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, database.into())
 }
 
+/// What a command that can store any amount is expected to store under this `maxmemory`.
+pub fn usual_result_bytes(limit: u64) -> u64 {
+    (limit / 1_024).min(64 << 10)
+}
+
 /// Saves new settings, and decides `is_full` as far as one step of a walk can.
 pub(crate) fn configure(context: &mut Context<'_>, mut settings: Settings) -> Result<Reply> {
     let before = context.environment.settings;

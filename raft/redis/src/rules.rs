@@ -249,6 +249,8 @@ rules! {
         pub lists_by_slots;
         /// `maxmemory` also refuses the writes of the binary protocol.
         pub refuses_all_writes_when_full;
+        /// Under `maxmemory`, large results of scripts and copies defer the later writes of their node.
+        pub defers_behind_large_results;
         /// The journal of pops records how far back it reaches, and an older pop is not put back.
         pub dates_pop_journal;
         /// A change of users is refused if it would drop the record of a removed certificate name.

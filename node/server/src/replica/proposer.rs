@@ -34,7 +34,10 @@ use bytes::BytesMut;
 use kelp_admin::lock::lock;
 use kelp_raft::{ApplyObserver, OwnSubBatch};
 use kelp_seams::{Monotonic, mutant};
-use kelp_state::{BatchNumber, Boot, LogIndex, NodeId, StateView, SubBatchOutcome, deferred_from};
+use kelp_state::{
+    BatchNumber, Boot, CommandReply, LogIndex, NodeId, ReplyStatus, StateView, SubBatchOutcome,
+    deferred_from,
+};
 use tokio::sync::{Notify, watch};
 
 use crate::base::events::wait_until_set;
@@ -234,11 +237,7 @@ impl Proposer {
                 });
             }
         }
-        let mut outbox = self.lock();
-        let outcomes = outbox.expire(now);
-        // Also without a leader, so that deferred writes count as unsent and can be refused.
-        outbox.requeue(Ticket::is_of_same_waiter);
-        drop(outbox);
+        let outcomes = self.lock().expire(now);
         self.notify_failed(outcomes, now);
     }
 
@@ -295,10 +294,30 @@ impl Proposer {
         self.notify_failed(outcomes, now);
     }
 
+    /// The last entry that has answered, if deferred writes can be queued again.
+    fn deferred_at(&self) -> Option<LogIndex> {
+        let outbox = self.lock();
+        outbox.answered_index.filter(|_| outbox.is_requeue_due())
+    }
+
+    /// Queues the writes again that were deferred at `index`. If the data `is_over_bound`, those that
+    /// can store any amount fail as during `OOM`.
+    fn requeue(&self, index: LogIndex, is_over_bound: bool) {
+        let mut outbox = self.lock();
+        let refused = is_over_bound.then(|| outbox.take_waiters(holds::stores_any_amount));
+        outbox.requeue(Ticket::is_of_same_waiter);
+        drop(outbox);
+        for ticket in refused.into_iter().flatten() {
+            let reply = CommandReply::of(ReplyStatus::OutOfMemory);
+            ticket
+                .waiter
+                .written(ticket.token, WriteOutcome::Done { reply, index });
+        }
+    }
+
     /// Takes the next sub-batch to send and updates the metrics.
     fn next_to_send(&self) -> Option<Attempt> {
         let mut outbox = self.lock();
-        outbox.requeue(Ticket::is_of_same_waiter);
         let attempt = outbox.next_to_send();
         self.metrics.set_unanswered(outbox.unanswered_count());
         drop(outbox);

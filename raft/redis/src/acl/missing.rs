@@ -91,7 +91,9 @@ impl Denial {
     /// Access to the keys from `start` up to `end`, which is excluded.
     pub(super) fn of_range(start: &[u8], end: Option<&[u8]>) -> Self {
         let end = end.unwrap_or_default();
-        let common = std::iter::zip(start, end).take_while(|(a, b)| a == b).count();
+        let common = std::iter::zip(start, end)
+            .take_while(|(a, b)| a == b)
+            .count();
         let ends_behind_prefix = matches!(
             (&start[common..], &end[common..]),
             ([first, ..], [after]) if first.checked_add(1) == Some(*after)
@@ -107,7 +109,9 @@ impl Denial {
                 format!("User {user} has no permissions to run the '{name}' command")
             }
             Self::Key(_) => "No permissions to access a key".to_owned(),
-            Self::Range(_) => "No permissions to access all keys that the request covers".to_owned(),
+            Self::Range(_) => {
+                "No permissions to access all keys that the request covers".to_owned()
+            }
         }
     }
 

@@ -272,7 +272,9 @@ proptest! {
 }
 
 fn advice(own: &Rights, check: impl Fn(&Rights) -> Result<(), MissingRight>) -> Vec<String> {
-    own.advised(check).err().map_or_default(|refusal| refusal.rules)
+    own.advised(check)
+        .err()
+        .map_or_default(|refusal| refusal.rules)
 }
 
 #[test]

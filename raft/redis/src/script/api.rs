@@ -424,10 +424,16 @@ fn logged_text(vm: &Vm<'_>) -> String {
     for value in vm.arguments().iter().skip(1).take(BYTES_MAX) {
         match *value {
             Value::String(id) => {
-                bytes.extend(vm.text(id).iter().take(BYTES_MAX.saturating_sub(bytes.len())));
+                bytes.extend(
+                    vm.text(id)
+                        .iter()
+                        .take(BYTES_MAX.saturating_sub(bytes.len())),
+                );
             }
             // `Vm::to_text` would count steps.
-            Value::Number(number) if bytes.len() < BYTES_MAX => bytes.extend(number.to_string().bytes()),
+            Value::Number(number) if bytes.len() < BYTES_MAX => {
+                bytes.extend(number.to_string().bytes())
+            }
             _ => continue,
         }
         bytes.push(b' ');

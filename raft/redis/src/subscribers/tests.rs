@@ -157,7 +157,11 @@ fn patterns_over_the_limits_give_an_error_in_place_of_a_wrong_count() {
     Node::with(1, &patterns).report(&mut server);
     let slowest = format!("slow{}", "a".repeat(20_000));
     let publish = |server: &mut Server, channel: &str| {
-        let outcome = server.call(vec!["publish".into(), channel.to_owned().into(), "m".into()]);
+        let outcome = server.call(vec![
+            "publish".into(),
+            channel.to_owned().into(),
+            "m".into(),
+        ]);
         (outcome.reply, outcome.events.len())
     };
     let error = (Reply::from(Error::of(UNCOUNTED)), 0);

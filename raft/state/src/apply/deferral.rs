@@ -6,6 +6,8 @@
 //! the next sub-batch, floor at it        executed: the node has all replies, and has started again
 //! ```
 //!
+//! Large results under `maxmemory` end the budget of their sub-batch in the same way (docs/adr/0078).
+//!
 //! There is no record for this: the replies of a node's last sub-batch are always stored.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -38,7 +38,7 @@ use crate::features::is_known;
 use crate::model::{
     CommandHead, CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
-    SubBatchOutcome, decode_replies,
+    SubBatchOutcome, decode_replies, deferred_from,
 };
 use crate::shard::{AppliedRule, ShardState};
 use crate::state::{
@@ -92,7 +92,8 @@ impl Execution<'_> {
         self.applied.time
     }
 
-    /// Executes the commands, up to the first that is deferred. Returns `command_count` replies.
+    /// Executes the commands, up to the first that is deferred. Returns `command_count` replies, and
+    /// one more if only the next sub-batch is deferred.
     pub(super) fn run(&mut self, sub_batch: &SubBatch) -> Result<Vec<CommandReply>, ApplyError> {
         let count = sub_batch.command_count.try_into().unwrap_or(0);
         let mut replies = Vec::with_capacity(count);
@@ -130,6 +131,10 @@ impl Execution<'_> {
         }
         self.store_overlay();
         replies.resize(count, CommandReply::of(ReplyStatus::Malformed));
+        if self.redis.has_large_results() && deferred_from(&replies).is_none() {
+            replies.push(CommandReply::of(ReplyStatus::Deferred));
+        }
+        self.redis.unusual_bytes = 0;
         self.skip(sub_batch);
         Ok(replies)
     }

@@ -118,9 +118,7 @@ impl WatchJob {
             Err(WatchFailure::Read(ChangeFailure::NoMemory | ChangeFailure::Abandoned)) => {
                 return (Shortage::Busy.served(), None);
             }
-            Err(WatchFailure::Refused(refusal)) => {
-                answer_of(refusal.into())
-            }
+            Err(WatchFailure::Refused(refusal)) => answer_of(refusal.into()),
             Err(WatchFailure::Read(ChangeFailure::Trimmed(Trimmed { kept_from }))) => {
                 let text = format!(
                     "changes are kept from revision {} on: read everything again, and watch from there",

@@ -116,7 +116,9 @@ impl Part<'_> {
                 check_range(own, range.database, &range.start, &range.end)?;
                 own.check_named_database(range.database)
             });
-            checked.map_err(|refusal| Failure::with_status(Status::Refused, refusal.detailed_text()))?;
+            checked.map_err(|refusal| {
+                Failure::with_status(Status::Refused, refusal.detailed_text())
+            })?;
         }
         let job = ScanJob {
             range,
@@ -338,7 +340,8 @@ impl Part<'_> {
             .ok_or_else(|| Failure::with_status(Status::Refused, "the user is gone"))?
             .rights;
         if let Some(command) = command {
-            let checked = rights.advised(|own| own.check_in(self.query.database, command, &self.query.words));
+            let checked =
+                rights.advised(|own| own.check_in(self.query.database, command, &self.query.words));
             checked.map_err(|refusal| refusal.error())?;
         }
         let rights = Arc::clone(rights);

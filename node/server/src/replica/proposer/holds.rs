@@ -34,6 +34,7 @@ use account::{Account, Credit, Price};
 pub(crate) use account::{GroupPrice, Payment};
 pub(super) use credit::Pacer;
 use effects::Effects;
+pub(super) use effects::stores_any_amount;
 use notice::{LEASE, Notice};
 
 /// A command holds its keys for at most this long, in which it copies millions of elements.

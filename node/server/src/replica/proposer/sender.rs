@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kelp_raft::{BusError, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
-use kelp_state::NodeId;
+use kelp_state::{LogIndex, NodeId};
 
 use super::gather::Gather;
 use super::holds::Pacer;
@@ -78,6 +78,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
         while sender.awaits_writes() {
             tokio::task::yield_now().await;
         }
+        let awaited = sender.requeue_deferred();
         sender.submit_waiting();
         sender.pacer.advance(&sender.replica);
         tokio::select! {
@@ -86,6 +87,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
             }
             () = sender.replica.proposer.woken() => {}
             () = sender.pacer.changed(&sender.replica), if sender.pacer.is_paced() => {}
+            () = applied(&sender.replica, awaited), if awaited.is_some() => {}
             Ok(()) = leader_changes.changed() => sender.follow_route(),
             () = &mut tick => {
                 sender.tick();
@@ -106,7 +108,31 @@ fn route_behind(gate: &RaftGate, replica: &Replica) -> Option<LeaderLocation> {
     replica.leadership.route().filter(|_| gate.is_open())
 }
 
+/// Resolves when this node has applied the entry. A tick begins the wait again.
+async fn applied(replica: &Replica, index: Option<LogIndex>) {
+    match index {
+        Some(index) if replica.raft.wait_applied(index, IDLE_TICK).await.is_ok() => {}
+        _ => std::future::pending().await,
+    }
+}
+
 impl Sender {
+    /// Queues deferred writes again; without a leader too, so that they count as unsent and can be
+    /// refused. Under `maxmemory` the node first applies their entry, which this returns until then.
+    fn requeue_deferred(&mut self) -> Option<LogIndex> {
+        let index = self.replica.proposer.deferred_at()?;
+        if self.pacer.is_paced() {
+            if self.route.is_some() && self.replica.raft.last_applied() < Some(index) {
+                return Some(index);
+            }
+            self.pacer.renew(&self.replica);
+        }
+        self.replica
+            .proposer
+            .requeue(index, self.pacer.is_over_bound());
+        None
+    }
+
     fn awaits_writes(&mut self) -> bool {
         let mut outbox = self.replica.proposer.lock();
         self.gather
@@ -220,6 +246,7 @@ impl Sender {
         }
         self.follow_route();
         self.replica.proposer.expire(now);
+        self.requeue_deferred();
         if self.replica.leadership.is_lost_for_long() {
             self.replica
                 .proposer

@@ -55,14 +55,15 @@ impl Rights {
                 return None;
             }
             let rule;
-            (rule, tried, lacking) = candidates(&tried.root, &missing)
-                .into_iter()
-                .find_map(|rule| {
-                    let mut next = tried.clone();
-                    next.apply(rule.as_bytes()).ok()?;
-                    let lacking = find_missing(&next);
-                    (lacking.as_ref() != Some(&missing)).then_some((rule, next, lacking))
-                })?;
+            (rule, tried, lacking) =
+                candidates(&tried.root, &missing)
+                    .into_iter()
+                    .find_map(|rule| {
+                        let mut next = tried.clone();
+                        next.apply(rule.as_bytes()).ok()?;
+                        let lacking = find_missing(&next);
+                        (lacking.as_ref() != Some(&missing)).then_some((rule, next, lacking))
+                    })?;
             if let MissingRight::Database(_) = missing {
                 // The new rule has these databases too.
                 rules.retain(|rule| !rule.starts_with("db="));

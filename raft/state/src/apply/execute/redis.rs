@@ -13,6 +13,8 @@ use std::cell::{OnceCell, RefCell};
 
 use bytes::Bytes;
 use kelp_redis::acl::ScriptRefusal;
+use kelp_redis::command::Command;
+use kelp_redis::eviction::usual_result_bytes;
 use kelp_redis::shard::{SharedTable, SlotCheck, Violation};
 use kelp_redis::{
     Class, Context, Environment, Event, HELD_BYTES_MAX, Kind, Outcome, Overlay, Reply, Request,
@@ -41,6 +43,9 @@ const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
 /// From feature version 10, none starts once the entry's other budget, which counts bytes, is used
 /// up to this. With one more request, the entry then holds 160 MiB.
 const ENTRY_HELD_BYTES_MAX: usize = 32 << 20;
+
+/// A node's writes are deferred once a sub-batch has unusual results of this fraction of `maxmemory`.
+const UNUSUAL_RESULTS_DIVISOR: u64 = 256;
 
 /// The memory of a row or an event besides its bytes, until it is in the memtable.
 const ROW_MEMORY_BYTES: usize = 256;
@@ -120,6 +125,8 @@ pub(in crate::apply) struct RedisExecution {
     prefixes: BatchPrefixes,
     buffers: Buffers,
     reply_bytes: usize,
+    /// What the requests of the running sub-batch have stored beyond their usual results.
+    pub(super) unusual_bytes: u64,
 }
 
 impl RedisExecution {
@@ -129,6 +136,11 @@ impl RedisExecution {
             removals_since,
             ..Self::default()
         }
+    }
+
+    /// Whether the node of the running sub-batch must see its results before it adds more (ADR 78).
+    pub(super) fn has_large_results(&self) -> bool {
+        self.unusual_bytes > self.settings.maxmemory / UNUSUAL_RESULTS_DIVISOR
     }
 
     /// Call it when a sub-batch ends: its view has only what is in the batch.
@@ -314,11 +326,22 @@ impl Execution<'_> {
         let bytes = self.redis.overlay.added_bytes(0).saturating_sub(sent_bytes);
         let largest = &mut self.redis.effects.surplus_bytes;
         *largest = (bytes as u64).max(*largest);
+        let usual_bytes = usual_result_bytes(self.redis.settings.maxmemory);
+        let is_unbounded = |words: &Vec<Bytes>| {
+            Command::resolve(words).is_ok_and(|own| own.innermost(words).0.stores_any_amount())
+        };
+        if bytes as u64 > usual_bytes
+            && self.rules.defers_behind_large_results()
+            && request.commands.iter().any(is_unbounded)
+        {
+            self.redis.unusual_bytes += bytes as u64 - usual_bytes;
+        }
     }
 
     pub(super) fn may_start_request(&self) -> bool {
         self.redis.effects.work < ENTRY_REDIS_WORK_MAX
             && (!self.rules.limits_held_bytes() || self.work < ENTRY_HELD_BYTES_MAX)
+            && !self.redis.has_large_results()
     }
 
     /// Replaces a long reply by its digest.

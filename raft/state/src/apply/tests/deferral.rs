@@ -134,3 +134,39 @@ fn a_redis_request_without_budget_defers_commands_of_other_opcodes() {
     assert_eq!(letters(&outcome), ".LLdd");
     assert_eq!(replica.value(b"late"), None);
 }
+
+#[test]
+fn large_results_under_maxmemory_defer_the_writes_of_their_node() {
+    let small = redis("eval \"redis.call('set', 'a', 'v')\" 0").command(0);
+    let large = redis("eval \"redis.call('set', 'b', ('v'):rep(9000))\" 0").command(0);
+    let plain = redis(&format!("append c {}", "v".repeat(9_000))).command(0);
+    let (both, all) = ([plain, large.clone()], [large, small.clone()]);
+    let small = [small];
+    for (version, limit, expected) in [
+        (23, 1_000_000, ["..d", "d", ".", ".d", "."]),
+        (23, 9_000_000, ["..", ".", ".", "..", "."]),
+        (23, 0, ["..", ".", ".", "..", "."]),
+        (22, 1_000_000, ["..", ".", ".", "..", "."]),
+    ] {
+        let mut replica = Replica::new();
+        let configure = redis(&format!("kelp.configure maxmemory {limit}"));
+        replica.run_at(NOW, &[raise(version), configure]);
+        let sub_batches = [
+            sub_batch(id(5, 1, 1), 1, &both),
+            sub_batch(id(5, 1, 2), 1, &small),
+            sub_batch(id(6, 1, 1), 1, &small),
+            sub_batch(id(5, 1, 3), 3, &all),
+            sub_batch(id(5, 1, 4), 4, &small),
+        ];
+        let replies = sub_batches.map(|sub_batch| {
+            replica.restart();
+            letters(
+                &replica
+                    .apply(&entry(NOW, vec![sub_batch]))
+                    .outcome
+                    .sub_batches[0],
+            )
+        });
+        assert_eq!(replies, expected, "{limit} at version {version}");
+    }
+}

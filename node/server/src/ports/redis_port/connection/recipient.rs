@@ -89,12 +89,14 @@ impl Recipient {
         let others = monitor.into_iter().chain(self.tracking.command());
         let commands: Vec<_> = self.subscribed.commands().chain(others).collect();
         let check = |rights: &Rights| {
-            commands.iter().try_for_each(|arguments| match Command::resolve(arguments) {
-                Ok(command) => {
-                    check_rights(rights, database, command, arguments, self.is_sentinel)
-                }
-                Err(_) => unreachable!("the connection has run this command"),
-            })
+            commands
+                .iter()
+                .try_for_each(|arguments| match Command::resolve(arguments) {
+                    Ok(command) => {
+                        check_rights(rights, database, command, arguments, self.is_sentinel)
+                    }
+                    Err(_) => unreachable!("the connection has run this command"),
+                })
         };
         login.gate.check_again(check).is_ok()
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kelp_admin::lock::lock;
 use kelp_redis::HELD_BYTES_MAX;
+use kelp_redis::eviction::usual_result_bytes;
 use kelp_seams::Monotonic;
 use kelp_state::{COSTS_FEATURES, EXACT_FEATURES};
 
@@ -34,10 +35,8 @@ const WINDOWS_DIVISOR: u64 = 16;
 /// A group ends at this fraction of a member's part of that, so that several are in flight.
 const GROUP_DIVISOR: u64 = 4;
 
-/// A command that can store any amount pays this fraction of the limit, up to [`UNBOUNDED_BYTES_MAX`].
-/// It pays more after a larger result, and while no result is known.
-const UNBOUNDED_DIVISOR: u64 = 1_024;
-const UNBOUNDED_BYTES_MAX: u64 = 64 << 10;
+/// Paid writes keep the data below this fraction above the limit.
+const BOUND_DIVISOR: u64 = 5;
 
 /// During `OOM`, writes are not paced beyond this fraction above the limit. It cannot end soon there.
 const REFUSED_EXCESS_DIVISOR: u64 = 4;
@@ -53,6 +52,8 @@ pub(crate) struct Pacer {
     results: Results,
     unread: Unread,
     credit: Option<Credit>,
+    /// Whether the last credit has found the data above the bound of paid writes.
+    is_over_bound: bool,
 }
 
 impl Pacer {
@@ -64,6 +65,7 @@ impl Pacer {
             results: Results::default(),
             unread: Unread::default(),
             credit: None,
+            is_over_bound: false,
         }
     }
 
@@ -108,6 +110,11 @@ impl Pacer {
 
     pub(crate) fn is_paced(&self) -> bool {
         self.credit.is_some()
+    }
+
+    /// Whether writes have stored far more than they have paid for, by the last [`Pacer::renew`].
+    pub(crate) fn is_over_bound(&self) -> bool {
+        self.is_paced() && self.is_over_bound
     }
 
     /// Whether the next write would wait.
@@ -173,6 +180,7 @@ impl Pacer {
             }
             bytes = bytes.min(limit - 1);
         }
+        self.is_over_bound = bytes.saturating_sub(limit) > limit / BOUND_DIVISOR;
         let evicted_count = self.evictions.take(total, replica.clock.monotonic());
         let cache = Cache {
             limit,
@@ -208,7 +216,7 @@ impl Cache {
         Credit {
             bytes: if is_alone { share } else { share.min(window) },
             applied_bytes,
-            unbounded_bytes: (limit / UNBOUNDED_DIVISOR).min(UNBOUNDED_BYTES_MAX),
+            unbounded_bytes: usual_result_bytes(limit),
             group_bytes: window / GROUP_DIVISOR,
         }
     }

@@ -4,8 +4,6 @@ use bytes::Bytes;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::eviction::key_hash;
 use kelp_redis::route::Route;
-use kelp_redis::shard::has_only_one_key;
-use kelp_redis::table::Flag;
 use kelp_redis::{Request, staged_targets};
 use kelp_state::access::Credential;
 use kelp_state::{CommandHead, Commands, OperationRef};
@@ -95,9 +93,8 @@ impl Effects {
             let (command, words) = command.innermost(words);
             database = command.selected_database(words).unwrap_or(database);
             if command.may_write() {
-                let is_script = command.route == Route::ViewThenLog;
-                self.has_script |= is_script;
-                if is_script || (command.has(Flag::DenyOom) && command.pop().is_none()) {
+                self.has_script |= command.route == Route::ViewThenLog;
+                if command.adds_data() {
                     self.add_data(command, words);
                 }
                 let keys = command.keys_of(words).into_iter();
@@ -114,23 +111,21 @@ impl Effects {
 
     fn add_data(&mut self, command: &Command, words: &[Bytes]) {
         self.adds_data = true;
-        let is_unbounded = match command.group {
-            // They have an offset.
-            Group::Bitmap => true,
-            Group::String => command.name == "setrange",
-            Group::Geo | Group::Hash | Group::List | Group::Set | Group::SortedSet => {
-                if let [_, key, elements @ ..] = words {
-                    self.row_bytes += (elements.len() * (key.len() + ROW_BYTES)) as u64;
-                    if matches!(command.group, Group::Geo | Group::SortedSet) {
-                        // A member is in its row and in the order.
-                        self.row_bytes += elements.iter().map(Bytes::len).sum::<usize>() as u64;
-                    }
-                }
-                !has_only_one_key(command)
+        self.unbounded_count += u64::from(command.stores_any_amount());
+        let is_sorted = matches!(command.group, Group::Geo | Group::SortedSet);
+        if (is_sorted || matches!(command.group, Group::Hash | Group::List | Group::Set))
+            && let [_, key, elements @ ..] = words
+        {
+            self.row_bytes += (elements.len() * (key.len() + ROW_BYTES)) as u64;
+            if is_sorted {
+                // A member is in its row and in the order.
+                self.row_bytes += elements.iter().map(Bytes::len).sum::<usize>() as u64;
             }
-            Group::Stream => false,
-            _ => command.route == Route::Staged || !has_only_one_key(command),
-        };
-        self.unbounded_count += u64::from(is_unbounded);
+        }
     }
+}
+
+/// Whether the encoded commands can store more than their size says.
+pub(crate) fn stores_any_amount(commands: &[u8]) -> bool {
+    Effects::of(commands).unbounded_count > 0
 }

@@ -16,22 +16,46 @@ struct Part<T> {
 }
 
 impl<T: Clone> Outbox<T, T> {
-    /// Queues deferred writes again, if there are any and nothing is in flight.
+    /// Whether writes are deferred, and nothing is in flight.
+    pub(crate) fn is_requeue_due(&self) -> bool {
+        self.has_deferred
+            && self
+                .closed
+                .range(..self.unsent_from())
+                .all(|closed| closed.answered)
+    }
+
+    /// Takes the waiters of the writes with matching commands, which [`Outbox::requeue`] then drops.
+    /// Call it only right before that, and if it is due.
+    pub(crate) fn take_waiters(&mut self, is_meant: impl Fn(&[u8]) -> bool) -> Vec<T> {
+        assert!(
+            self.is_requeue_due(),
+            "a write in flight would lose its waiter"
+        );
+        let closed = self.closed.iter_mut();
+        let closed = closed.map(|closed| (&closed.sub_batch.commands[..], &mut closed.pending));
+        let mut waiters = Vec::new();
+        for (commands, writes) in closed.chain([(&self.open.commands[..], &mut self.open.pending)])
+        {
+            let mut start = 0;
+            for write in writes {
+                let own = &commands[start..write.command_end];
+                start = write.command_end;
+                waiters.extend(write.waiter.take_if(|_| is_meant(own)));
+            }
+        }
+        waiters
+    }
+
+    /// Queues deferred writes again, if that is due.
     ///
     /// If they begin with a pipeline, that connection goes behind the others, so that it delays them
     /// by only one entry. `is_same` compares the connections of two waiters.
     pub(crate) fn requeue(&mut self, is_same: impl Fn(&T, &T) -> bool) {
-        if !self.has_deferred {
+        if !self.is_requeue_due() {
             return;
         }
         let unsent_from = self.unsent_from();
-        if !self
-            .closed
-            .range(..unsent_from)
-            .all(|closed| closed.answered)
-        {
-            return;
-        }
         let parts = self.take_parts();
         self.next_batch -= (parts.len() - 1 - unsent_from) as u64;
         (self.sent, self.bytes, self.has_deferred) = (0, 0, false);
