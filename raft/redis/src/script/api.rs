@@ -432,7 +432,7 @@ fn logged_text(vm: &Vm<'_>) -> String {
             }
             // `Vm::to_text` would count steps.
             Value::Number(number) if bytes.len() < BYTES_MAX => {
-                bytes.extend(number.to_string().bytes())
+                bytes.extend(number.to_string().bytes());
             }
             _ => continue,
         }
