@@ -45,7 +45,7 @@ impl Log {
 /// Waits until the node names a leader that is not `before`.
 async fn leader_after(before: Option<u16>, node: &ClusterNode) -> u16 {
     let report = report_when(&node.client, |report| {
-        report.hears_leader == Some(true) && report.leader.is_some() && report.leader != before
+        report.hears_leader && report.leader.is_some() && report.leader != before
     });
     report.await.leader.expect("it has one")
 }

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::status_report::{
-    FullStatus, ReportedAccess, ReportedBackups, ReportedHeartbeat, ReportedMember,
-    ReportedQuarantine, ReportedRole, ReportedSetup, StatusReport,
+    ReportedAccess, ReportedBackups, ReportedHeartbeat, ReportedMember, ReportedQuarantine,
+    ReportedRole, ReportedSetup, StatusReport,
 };
 
 use checker::{Checker, behind};
@@ -26,20 +26,6 @@ pub struct Answer {
     pub member: ReportedMember,
     /// `None` if the member did not answer.
     pub report: Option<StatusReport>,
-    /// `None` also if the member is too old to have users.
-    pub access: Option<ReportedAccess>,
-    /// The release that the member runs; `None` if it did not answer.
-    pub version: Option<String>,
-    /// `None` also if the member is too old to report it.
-    pub certificate_lifetime_s: Option<u64>,
-    /// Why it is too far behind to answer reads, by its own report.
-    pub behind: Option<String>,
-    /// The feature version at which it holds an upgrade.
-    pub held_at: Option<u32>,
-    /// `None` also without the option `backup_to`.
-    pub backups: Option<ReportedBackups>,
-    /// `None` also if the member is too old to report it.
-    pub setup: Option<ReportedSetup>,
     /// Why there is no answer.
     pub failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -54,17 +40,10 @@ pub fn states(answers: &[Answer]) -> Vec<&'static str> {
 
 impl Answer {
     /// A member that answered.
-    pub fn heard(member: ReportedMember, status: FullStatus) -> Self {
+    pub fn heard(member: ReportedMember, report: StatusReport) -> Self {
         Self {
             member,
-            version: Some(status.release().to_owned()),
-            report: Some(status.report),
-            access: status.access,
-            certificate_lifetime_s: status.certificate_lifetime_s,
-            behind: status.behind,
-            held_at: status.held_at,
-            backups: status.backups,
-            setup: status.setup,
+            report: Some(report),
             failure: None,
             reported: Vec::new(),
         }
@@ -75,16 +54,27 @@ impl Answer {
         Self {
             member,
             report: None,
-            access: None,
-            version: None,
-            certificate_lifetime_s: None,
-            behind: None,
-            held_at: None,
-            backups: None,
-            setup: None,
             failure: Some(failure),
             reported: Vec::new(),
         }
+    }
+
+    /// The release that the member runs.
+    pub fn version(&self) -> Option<&str> {
+        Some(&self.report.as_ref()?.version)
+    }
+
+    /// Why it is too far behind to answer reads, by its own report.
+    pub fn behind(&self) -> Option<&str> {
+        self.report.as_ref()?.behind.as_deref()
+    }
+
+    pub fn backups(&self) -> Option<&ReportedBackups> {
+        self.report.as_ref()?.backups.as_ref()
+    }
+
+    pub fn setup(&self) -> Option<&ReportedSetup> {
+        self.report.as_ref()?.setup.as_ref()
     }
 
     /// The additional report at this index, or its error.
@@ -352,10 +342,10 @@ impl NodeView {
             writes: checker.serves_writes(answer),
             problem: explain::problem(answer, checker),
             differs: checker.difference(answer),
-            version: answer.version.clone().or_else(|| {
-                let sent = heartbeat?.version.clone();
-                sent.filter(|version| version != AMBIGUOUS_VERSION)
-            }),
+            version: answer
+                .version()
+                .map(str::to_owned)
+                .or_else(|| heartbeat?.version.clone()),
         }
     }
 
@@ -378,9 +368,6 @@ impl NodeView {
     }
 }
 
-/// What the heartbeats of both 0.1.0 and 0.2.0 give as their version.
-const AMBIGUOUS_VERSION: &str = "0.1.0";
-
 /// The reported state of heartbeats that do not arrive.
 const BLOCKED: &str = "blocked";
 
@@ -392,10 +379,7 @@ fn heartbeat_of<'a>(
     reports: &[&'a StatusReport],
 ) -> Option<&'a ReportedHeartbeat> {
     let seen = reports.iter().filter_map(|report| {
-        let rank = (
-            Some(report.node) != leader,
-            report.hears_leader == Some(false),
-        );
+        let rank = (Some(report.node) != leader, !report.hears_leader);
         Some((
             rank,
             report.heartbeats.iter().find(|seen| seen.peer == node)?,

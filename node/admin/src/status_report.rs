@@ -137,6 +137,7 @@ pub struct ReportedLink {
 
 /// The report of one node. Indexes are log indexes, which start at 0; null means none yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct StatusReport {
     /// 32 hexadecimal digits.
     pub cluster_id: String,
@@ -185,13 +186,12 @@ pub struct StatusReport {
     #[serde(default)]
     pub quarantined: Vec<ReportedQuarantine>,
     /// Whether the leader was heard of so lately that writes and reads are sent there; on the leader, whether
-    /// a majority answered it. Null in reports of older nodes.
-    #[serde(default)]
-    pub hears_leader: Option<bool>,
+    /// a majority answered it.
+    pub hears_leader: bool,
     /// On the leader, the members that answer its messages, itself included; null elsewhere.
     #[serde(default)]
     pub answering: Option<Vec<u16>>,
-    /// The links to all other members. Absent in reports of older nodes.
+    /// The links to all other members.
     #[serde(default)]
     pub links: Vec<ReportedLink>,
     /// Whether free disk space is below the minimum. Writes continue while a majority has space.
@@ -203,39 +203,19 @@ pub struct StatusReport {
     /// `everysec` or `no`; absent if every write is synced before its reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relaxed_sync: Option<String>,
-}
-
-impl StatusReport {
-    /// The JSON text.
-    pub fn encode(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("numbers and texts always encode")
-    }
-
-    /// Reads the JSON text of this or a newer node.
-    pub fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
-        serde_json::from_slice(json)
-    }
-}
-
-/// The whole reply: the report, and the parts that its public fields do not cover.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FullStatus {
-    #[serde(flatten)]
-    pub report: StatusReport,
-    /// Absent in reports of older nodes.
+    /// Whether the cluster is open.
     #[serde(default)]
-    pub access: Option<ReportedAccess>,
-    /// The version of the node's program. Absent before 0.3.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// The seconds for which the certificate of `certificate_left_s` was issued. Absent in reports
-    /// of older nodes.
+    pub access: ReportedAccess,
+    /// The version of the node's program.
+    #[serde(default)]
+    pub version: String,
+    /// The seconds for which the certificate of `certificate_left_s` was issued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_lifetime_s: Option<u64>,
     /// Why the node is too far behind its leader to answer reads; absent if it is not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<String>,
-    /// The number of its Redis port; absent without one, and in reports of older nodes.
+    /// The number of its Redis port; absent without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis_port: Option<u16>,
     /// The feature version in use, while the node keeps the cluster from a newer one.
@@ -244,24 +224,20 @@ pub struct FullStatus {
     /// Absent without the option `backup_to`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<ReportedBackups>,
-    /// Absent before 0.5.0.
+    /// The options that all voters should share. Absent on a node of 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<ReportedSetup>,
 }
 
-impl FullStatus {
-    /// The release that the node runs. Both earlier ones call themselves 0.1.0, but only 0.2.0
-    /// reports `access`.
-    pub fn release(&self) -> &str {
-        match (&self.version, &self.access) {
-            (Some(version), _) => version,
-            (None, Some(_)) => "0.2.0",
-            (None, None) => "0.1.0",
-        }
+impl StatusReport {
+    /// The JSON text.
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).expect("numbers and texts always encode")
     }
 
-    pub fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("numbers and texts always encode")
+    /// Reads the JSON text of this or a newer node.
+    pub fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
+        serde_json::from_slice(json)
     }
 }
 

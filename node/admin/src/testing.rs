@@ -4,7 +4,9 @@
 pub mod certs;
 
 use crate::cluster_view::Answer;
-use crate::status_report::{ReportedHeartbeat, ReportedMember, ReportedRole, StatusReport};
+use crate::status_report::{
+    ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedRole, StatusReport,
+};
 
 pub(crate) fn member(id: u16) -> ReportedMember {
     let port = 4790 + 10 * id;
@@ -67,20 +69,21 @@ pub fn up(id: u16, leader: Option<u16>) -> Answer {
             members_changing: false,
             heartbeats: (1..=3).filter(|peer| *peer != id).map(heard).collect(),
             quarantined: Vec::new(),
-            hears_leader: None,
+            hears_leader: leader.is_some(),
             answering: None,
             links: Vec::new(),
             disk_full: false,
             certificate_left_s: None,
             relaxed_sync: None,
+            access: ReportedAccess::default(),
+            version: "0.4.0".to_owned(),
+            certificate_lifetime_s: None,
+            behind: None,
+            redis_port: None,
+            held_at: None,
+            backups: None,
+            setup: None,
         }),
-        access: None,
-        version: None,
-        certificate_lifetime_s: None,
-        behind: None,
-        held_at: None,
-        backups: None,
-        setup: None,
         failure: None,
         reported: Vec::new(),
     }

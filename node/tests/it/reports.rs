@@ -51,7 +51,7 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
         let answering = report.answering?;
         let link = report.links.iter().find(|link| link.peer == gone)?;
         let is_known = !answering.contains(&gone) && !link.reached && link.error.is_some();
-        (is_known && answering.len() == 2 && report.hears_leader == Some(true)).then_some(())
+        (is_known && answering.len() == 2 && report.hears_leader).then_some(())
     });
 }
 

@@ -85,7 +85,7 @@ impl Looks<'_> {
 }
 
 pub(crate) fn report(view: &View, node: u16) -> Option<&StatusReport> {
-    Some(&view.get(&node)?.status.as_ref()?.report)
+    view.get(&node)?.status.as_ref()
 }
 
 /// What `node` knows from the heartbeats of `peer`.

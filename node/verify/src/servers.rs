@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kelp_admin::status_report::FullStatus;
+use kelp_admin::status_report::StatusReport;
 use kelp_client::{
     Client, ClientError, ConnectionOptions, Operation, RequestOptions, ScanOptions, ScanRange,
 };
@@ -67,7 +67,7 @@ pub enum SurveyError {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sight {
     /// Of a Kelp node.
-    pub(crate) status: Option<FullStatus>,
+    pub(crate) status: Option<StatusReport>,
     /// Its wall clock in seconds, from an origin of its own.
     pub(crate) clock: Option<i64>,
     /// Of another server: whether it has just taken a write.
@@ -115,7 +115,7 @@ impl Servers {
             let status = status(&client)
                 .await
                 .map_err(|error| SurveyError::Unavailable(format!("{endpoint}: {error}")))?;
-            let (id, host) = (status.report.node, host_of(endpoint));
+            let (id, host) = (status.node, host_of(endpoint));
             let address = endpoint
                 .rsplit("://")
                 .next()
@@ -135,7 +135,7 @@ impl Servers {
                     .or(reported)
                     .map(|address| (id, address)),
             );
-            let own = status.report.members.iter().find(|member| member.id == id);
+            let own = status.members.iter().find(|member| member.id == id);
             let peer_host = own.map_or_else(|| host.clone(), |member| host_of(&member.peer));
             self.nodes.push(Node {
                 id,
@@ -143,7 +143,7 @@ impl Servers {
                 peer_host,
                 client: Some(client),
             });
-            statuses.push(status.report);
+            statuses.push(status);
         }
         if statuses
             .iter()
@@ -250,7 +250,7 @@ impl Servers {
                 .ok()?;
             let sight = Sight {
                 // A node computes the time that its certificate has left from its wall clock.
-                clock: status.report.certificate_left_s.map(i64::saturating_neg),
+                clock: status.certificate_left_s.map(i64::saturating_neg),
                 status: Some(status),
                 takes_writes: false,
             };
@@ -342,16 +342,14 @@ impl Servers {
     }
 }
 
-async fn status(client: &Client) -> Result<FullStatus, String> {
+async fn status(client: &Client) -> Result<StatusReport, String> {
     let json = client.status().await.map_err(|error| error.to_string())?;
     serde_json::from_str(&json).map_err(|error| format!("its status cannot be read: {error}"))
 }
 
 /// The leader of the highest term that any node reports; of Redis, a server that takes writes.
 pub(crate) fn leader(view: &View) -> Option<u16> {
-    let reports = view
-        .values()
-        .filter_map(|sight| Some(&sight.status.as_ref()?.report));
+    let reports = view.values().filter_map(|sight| sight.status.as_ref());
     let known = reports
         .filter_map(|report| Some((report.term, report.leader?)))
         .max();

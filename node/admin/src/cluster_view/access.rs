@@ -12,7 +12,8 @@ const CLIENTS_NAMED_MAX: usize = 3;
 pub(super) fn combined(answers: &[Answer]) -> Option<ReportedAccess> {
     let reports = answers
         .iter()
-        .filter_map(|answer| Some((answer.report.as_ref()?.applied, answer.access.as_ref()?)));
+        .filter_map(|answer| answer.report.as_ref())
+        .map(|report| (report.applied, &report.access));
     let (_, newest) = reports.clone().max_by_key(|(applied, _)| *applied)?;
     let all = reports.map(|(_, access)| access);
     let mut clients: Vec<_> = all.clone().flat_map(|own| &own.open_clients).collect();
@@ -58,7 +59,7 @@ fn describe(client: &ReportedOpenClient) -> String {
 mod tests {
     use super::super::{ClusterView, Health};
     use super::*;
-    use crate::testing::up;
+    use crate::testing::{up, up_with};
 
     /// A node with these clients, given as a host and a certificate name. Node 1 is the newest.
     fn open(id: u16, exposed: bool, clients: &[(u8, Option<&str>)]) -> Answer {
@@ -68,15 +69,12 @@ mod tests {
             certificate: certificate.map(str::to_owned),
             login_age_s: id.into(),
         };
-        let access = Some(ReportedAccess {
+        let access = ReportedAccess {
             open_users: vec!["default".to_owned(), "legacy".to_owned()],
             exposed,
             open_clients: clients.iter().map(client).collect(),
-        });
-        Answer {
-            access,
-            ..up(id, Some(1))
-        }
+        };
+        up_with(id, Some(1), |report| report.access = access)
     }
 
     #[test]
@@ -100,8 +98,7 @@ mod tests {
 
     #[test]
     fn a_node_that_lags_does_not_make_the_cluster_open() {
-        let mut answers = [up(1, Some(1)), open(2, true, &[(1, None)])];
-        answers[0].access = Some(ReportedAccess::default());
+        let answers = [up(1, Some(1)), open(2, true, &[(1, None)])];
         let access = combined(&answers).unwrap();
         assert_eq!(access, ReportedAccess::default());
         assert_eq!(note(&access), "");

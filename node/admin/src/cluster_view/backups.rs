@@ -8,10 +8,10 @@ use crate::status_report::ReportedBackups;
 
 /// The leader's report, or else that of any node with a schedule, with what a follower has found.
 pub(super) fn combined(answers: &[Answer], leader: Option<u16>) -> Option<ReportedBackups> {
-    let scheduled = answers.iter().filter(|answer| answer.backups.is_some());
+    let scheduled = answers.iter().filter(|answer| answer.backups().is_some());
     let chosen = scheduled.max_by_key(|answer| Some(answer.member.id) == leader)?;
-    let mut report = chosen.backups.clone()?;
-    let mut all = answers.iter().filter_map(|answer| answer.backups.as_ref());
+    let mut report = chosen.backups()?.clone();
+    let mut all = answers.iter().filter_map(Answer::backups);
     report.unshared = all.find_map(|own| own.unshared.clone());
     Some(report)
 }
@@ -70,12 +70,12 @@ mod tests {
             reported_ms: 10_000_000,
             ..ReportedBackups::default()
         };
-        answers[2].backups = Some(unknown.clone());
+        answers[2].report.as_mut().unwrap().backups = Some(unknown.clone());
         assert_eq!(
             view(&answers).notes(),
             "backups to s3://b/p: none is known\n"
         );
-        answers[0].backups = Some(ReportedBackups {
+        answers[0].report.as_mut().unwrap().backups = Some(ReportedBackups {
             last_ms: Some(9_700_000),
             archived_ms: Some(9_960_000),
             archive_failure: Some("no space".to_owned()),
@@ -87,13 +87,20 @@ mod tests {
              they FAIL: no space\n"
         );
         assert_eq!(view(&answers).health(), Health::Healthy);
-        answers[0].backups = Some(ReportedBackups {
+        answers[0].report.as_mut().unwrap().backups = Some(ReportedBackups {
             restorable_since_ms: Some(9_700_000),
             restorable_ms: Some(9_960_000),
             target: "b".to_owned(),
-            ..answers[2].backups.clone().unwrap()
+            ..answers[2].backups().unwrap().clone()
         });
-        answers[2].backups.as_mut().unwrap().unshared = Some("not shared".to_owned());
+        answers[2]
+            .report
+            .as_mut()
+            .unwrap()
+            .backups
+            .as_mut()
+            .unwrap()
+            .unshared = Some("not shared".to_owned());
         assert_eq!(
             view(&answers).notes(),
             "backups to b: none is known, any time from 5 minutes to 40 seconds ago can be restored; \

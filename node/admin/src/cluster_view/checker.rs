@@ -10,9 +10,6 @@ use crate::status_report::{ReportedMember, ReportedRole, StatusReport};
 /// taken at slightly different times differ by a few hundred.
 pub(super) const LAG_MAX: u64 = 1_000;
 
-/// For nodes that do not report `hears_leader`: the silence after which they count as isolated.
-const LEADER_SILENCE_MAX_MS: u64 = 5_000;
-
 /// Evaluates the answers of all members together.
 pub(super) struct Checker<'a> {
     answers: &'a [Answer],
@@ -136,7 +133,7 @@ impl<'a> Checker<'a> {
                 self.leader.is_some()
                     && report.leader == self.leader
                     && report.term == self.term
-                    && hears_leader(report)
+                    && report.hears_leader
                     && is_heard != Some(false)
             }
             None => is_heard == Some(true),
@@ -147,13 +144,13 @@ impl<'a> Checker<'a> {
     pub(super) fn is_heard_by_leader(&self, node: u16) -> Option<bool> {
         let leading = self.leading?;
         let answering = leading.answering.as_ref()?;
-        Some(hears_leader(leading) && answering.contains(&node))
+        Some(leading.hears_leader && answering.contains(&node))
     }
 
     /// Whether others have a leader, and the member is cut off from it.
     fn is_isolated(&self, report: &StatusReport) -> bool {
         let is_unheard = self.is_heard_by_leader(report.node) == Some(false);
-        (is_unheard || report.hears_leader == Some(false)) && self.has_quorum()
+        (is_unheard || !report.hears_leader) && self.has_quorum()
     }
 
     /// Whether the member adds to the majority that a write needs.
@@ -162,18 +159,17 @@ impl<'a> Checker<'a> {
             let committed = self.committed.unwrap_or_default();
             let last_log = report.last_log.max(report.applied).unwrap_or_default();
             let has_log = last_log + LAG_MAX >= committed;
-            has_log && !report.stopping && !has_full_disk(report) && !has_expired(report)
+            has_log && !report.stopping && !report.disk_full && !has_expired(report)
         };
         self.follows(answer)
             && !self.is_behind(answer)
             && answer.report.as_ref().is_none_or(takes_writes)
     }
 
-    /// Whether the member says that it is behind. An older one does not, but the leader knows to whom
-    /// it sends a snapshot.
+    /// Whether the member says that it is behind. The leader also knows to whom it sends a snapshot.
     fn is_behind(&self, answer: &Answer) -> bool {
         let mut transfers = self.leading.iter().flat_map(|leading| &leading.sending);
-        answer.behind.is_some()
+        answer.behind().is_some()
             || transfers.any(|sent| sent.to == answer.member.id && sent.sent_bytes < sent.bytes)
     }
 
@@ -192,7 +188,7 @@ impl<'a> Checker<'a> {
             && self.keeps_up(report)
             && !self.is_behind(answer)
             && !report.stopping
-            && !has_full_disk(report)
+            && !report.disk_full
             && !has_expired(report)
             && report.no_room.is_none()
             && self.leader.is_some_and(|leader| reaches(report, leader))
@@ -224,25 +220,12 @@ fn leader_of(reports: &[&StatusReport], term: u64) -> Option<u16> {
     own.or_else(|| named.filter(|node| !answers(*node)))
 }
 
-/// Raft remembers a leader until there is a new one, so check for recent contact.
-fn hears_leader(report: &StatusReport) -> bool {
-    report.hears_leader.unwrap_or_else(|| {
-        let contact = report.leader_contact_ms;
-        contact.is_some_and(|silence| silence <= LEADER_SILENCE_MAX_MS)
-    })
-}
-
 fn takes_part(report: &StatusReport, member: &ReportedMember) -> bool {
     match report.role {
         ReportedRole::Leader | ReportedRole::Follower => member.voter,
         ReportedRole::Learner => !member.voter,
         ReportedRole::Candidate | ReportedRole::Stopped => false,
     }
-}
-
-/// Older nodes report a full disk only as refused writes.
-fn has_full_disk(report: &StatusReport) -> bool {
-    report.disk_full || (report.hears_leader.is_none() && report.no_room.is_some())
 }
 
 pub(super) fn has_expired(report: &StatusReport) -> bool {

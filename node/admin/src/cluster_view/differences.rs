@@ -46,7 +46,7 @@ pub(super) fn of(answer: &Answer, answers: &[Answer]) -> Option<String> {
 }
 
 fn compared(answer: &Answer) -> Option<&ReportedSetup> {
-    answer.setup.as_ref().filter(|_| answer.member.voter)
+    answer.setup().filter(|_| answer.member.voter)
 }
 
 /// The most frequent text of an option; in a tie, that of the lowest node. To lack it is never usual.
@@ -84,7 +84,7 @@ mod tests {
     use super::super::{ClusterView, Health};
     use super::*;
     use crate::status_report::setup::options;
-    use crate::testing::up;
+    use crate::testing::up_with;
 
     /// Each line has the words `PORT`, `FLAG=TEXT` and `@HOST` of a node. `-` is a node of 0.4.0.
     fn answers(lines: [&str; 3]) -> Vec<Answer> {
@@ -98,10 +98,8 @@ mod tests {
                 }
             }
             let options = options(&given, &ports);
-            Answer {
-                setup: (line != "-").then_some(ReportedSetup { options, hosts }),
-                ..up(id, Some(1))
-            }
+            let setup = (line != "-").then_some(ReportedSetup { options, hosts });
+            up_with(id, Some(1), |report| report.setup = setup)
         };
         (1..).zip(lines).map(answer).collect()
     }

@@ -59,7 +59,7 @@ pub(super) fn problem(answer: &Answer, checker: &Checker<'_>) -> Option<String> 
     if checker.state(answer) == "isolated" {
         return Some(why_isolated(answer, report, checker));
     }
-    if let Some(behind) = &answer.behind {
+    if let Some(behind) = &report.behind {
         return Some(behind.clone());
     }
     let leader = checker.leader?;
@@ -113,7 +113,10 @@ fn relaxed_sync(answer: &Answer) -> Option<String> {
 }
 
 fn held_upgrade(answers: &[Answer]) -> Option<String> {
-    let version = answers.iter().filter_map(|answer| answer.held_at).max()?;
+    let version = answers
+        .iter()
+        .filter_map(|answer| answer.report.as_ref()?.held_at)
+        .max()?;
     Some(format!(
         "the upgrade is held at feature version {version}, and nodes can return to the previous release until `kelp upgrade finish`"
     ))
@@ -124,7 +127,7 @@ fn certificates(answers: &[Answer]) -> Vec<String> {
     let note = |answer: &Answer| {
         let left = answer.report.as_ref()?.certificate_left_s?;
         let left = Duration::from_secs(u64::try_from(left).ok()?);
-        let lifetime = answer.certificate_lifetime_s;
+        let lifetime = answer.report.as_ref()?.certificate_lifetime_s;
         let notice = notice(lifetime.map_or(Duration::MAX, Duration::from_secs));
         (!left.is_zero() && left < notice).then(|| {
             let (id, left) = (answer.member.id, in_words(left));

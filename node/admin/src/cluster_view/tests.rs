@@ -1,7 +1,7 @@
 //! The fixed JSON, and what counts as healthy.
 
 use super::*;
-use crate::testing::{heard, member, up, up_with};
+use crate::testing::{member, up, up_with};
 
 pub(super) fn down(id: u16) -> Answer {
     Answer {
@@ -60,7 +60,7 @@ fn a_node_that_reaches_no_majority_says_whose_view_it_shows() {
 #[test]
 fn a_former_leader_that_is_cut_off_blames_no_other_node() {
     let former = up_with(1, Some(1), |report| {
-        (report.term, report.hears_leader) = (2, Some(false));
+        (report.term, report.hears_leader) = (2, false);
         report.heartbeats[1].age_ms = Some(9_000);
     });
     let all = view(&[former.clone(), up(2, Some(3)), up(3, Some(3))]);
@@ -131,7 +131,7 @@ fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
 fn a_node_that_is_behind_by_a_few_entries_can_still_be_no_spare() {
     let healthy = [1, 2, 3].map(|id| up(id, Some(1)));
     let (mut stuck, mut copying) = (healthy.clone(), healthy);
-    stuck[2].behind = Some("is stuck".to_owned());
+    stuck[2].report.as_mut().unwrap().behind = Some("is stuck".to_owned());
     let transfer = crate::status_report::ReportedTransfer {
         to: 3,
         sent_bytes: 1,
@@ -200,32 +200,14 @@ fn the_heartbeat_of_a_node_is_that_which_the_leader_hears() {
 }
 
 #[test]
-fn each_node_shows_its_release_although_two_releases_call_themselves_alike() {
-    let heard = |id, fields: &str| {
-        let mut report = up(id, Some(1)).report.unwrap();
-        report.heartbeats = [(4, "0.1.0"), (5, "0.4.0")]
-            .map(|(peer, version)| ReportedHeartbeat {
-                version: Some(version.to_owned()),
-                ..heard(peer)
-            })
-            .into();
-        let json = String::from_utf8(report.encode()).unwrap();
-        let json = json.replacen('{', &format!("{{{fields}"), 1);
-        Answer::heard(member(id), serde_json::from_str(&json).unwrap())
-    };
-    let access = r#""access":{"open_users":[],"exposed":false,"open_clients":[]},"#;
-    let newest = format!(r#"{access}"version":"0.3.0","#);
-    let view = view(&[
-        heard(1, &newest),
-        heard(2, access),
-        heard(3, ""),
-        down(4),
-        down(5),
-    ]);
-    let json: serde_json::Value = serde_json::from_str(&view.json()).unwrap();
-    assert_eq!(json["nodes"][1]["version"], "0.2.0");
+fn each_node_shows_its_release_from_its_report_or_else_from_its_heartbeats() {
+    let first = up_with(1, Some(1), |report| {
+        report.version = "0.5.0".to_owned();
+        report.heartbeats[1].version = Some("0.4.1".to_owned());
+    });
+    let view = view(&[first, up(2, Some(1)), down(3), down(4)]);
     let table = view.table();
     let rows = table.lines().skip_while(|line| !line.contains("SERVES"));
     let last: Vec<_> = rows.filter_map(|row| row.rsplit(' ').next()).collect();
-    assert_eq!(last, ["VERSION", "0.3.0", "0.2.0", "0.1.0", "-", "0.4.0"]);
+    assert_eq!(last, ["VERSION", "0.5.0", "0.4.0", "0.4.1", "-"]);
 }

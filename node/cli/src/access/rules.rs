@@ -8,7 +8,6 @@ use clap::{Args, ValueEnum};
 use kelp_command::Failure;
 use kelp_redis::acl::{KeyAccess, KeyPattern, KeyRule, Rights, channel_rule};
 
-/// Release 0.2.0 does not know this rule.
 pub(super) const ALL_DATABASES: &str = "alldbs";
 
 /// A fixed set of rules. They are applied in this order, so that no role takes a right of another.

@@ -171,26 +171,15 @@ pub(crate) fn run(args: UserArgs, context: Context<'_>) -> Result<Exit, Failure>
             return show(&target, &send(&target, &AccessRequest::WhoAmI)?);
         }
     };
-    let request = |rules: &[String]| AccessRequest::SetUser {
+    let request = AccessRequest::SetUser {
         name: user.name.clone(),
-        rules: rules.to_vec(),
+        rules: edit.rules,
         exists: Some(edit.exists),
         generate_password: edit.generate_password,
     };
     let done = if edit.exists { "changed" } else { "added" };
     let target = user.client.resolve(context)?;
-    let changed = change(&target, &user.name, &request(&edit.rules), done);
-    match (changed, edit.rules.split_first()) {
-        // A node of release 0.2.0 refuses this reset, and has no limits on databases to end.
-        (Err(failure), Some((first, others)))
-            if first == ALL_DATABASES
-                && failure.message.ends_with("Syntax error")
-                && !others.iter().any(|rule| rule == "resetchannels") =>
-        {
-            change(&target, &user.name, &request(others), done)
-        }
-        (changed, _) => changed,
-    }
+    change(&target, &user.name, &request, done)
 }
 
 /// Makes a user as the arguments describe it. Its connections stay open if its password stays.

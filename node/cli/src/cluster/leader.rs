@@ -63,7 +63,7 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
                 (report, answers) = block_on(query_members(&routing.target(shard)))?;
             }
             // A node that is cut off remembers its last leader, which may be itself.
-            let heard = report.leader.filter(|_| report.hears_leader != Some(false));
+            let heard = report.leader.filter(|_| report.hears_leader);
             let leader = ClusterView::new(report.cluster_id, &answers).leader();
             let message =
                 "no node leads now among those that answer: `kelp status` shows who is missing";

@@ -62,7 +62,7 @@ impl Template {
         let (options, answers) = tokio::join!(options, answers);
         let answers = answers.unwrap_or_default();
         let hosts = answers.iter().filter_map(|answer| {
-            let hosts = answer.setup.as_ref()?.hosts.iter();
+            let hosts = answer.setup()?.hosts.iter();
             let hosts = hosts.map(|host| (host.clone(), answer.member.is_at(host)));
             Some(hosts.collect())
         });

@@ -56,11 +56,6 @@ impl Samples {
         gained
     }
 
-    /// Whether the node exports this family.
-    pub(crate) fn has(&self, family: &str) -> bool {
-        self.families.contains_key(family)
-    }
-
     /// The upper bound of the bucket that holds quantile `part` of the series whose labels match
     /// `wanted`: infinity for the last bucket, `None` for an empty histogram.
     pub(crate) fn quantile(

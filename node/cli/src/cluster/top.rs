@@ -11,12 +11,12 @@ use kelp_admin::cluster_view::Answer;
 use kelp_admin::config::quantity::parse_duration;
 use kelp_command::{Exit, Failure, block_on, keyboard, terminal};
 use kelp_server::observe::metrics::{
-    CLIENT_REQUEST_DURATION, CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS,
-    RESP_COMMAND_DURATION, RESP_COMMANDS, RESP_FAILURES, WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
+    CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS, RESP_COMMANDS, RESP_FAILURES,
+    WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
 };
 use kelp_server::observe::reports::ReportKind;
 use kelp_server::observe::{FAILURES, RequestKind};
-use kelp_wire::{Opcode, Status};
+use kelp_wire::Status;
 use prometheus_parse::Labels;
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -159,20 +159,13 @@ impl Activity {
     fn of(answer: &Answer, gained: &Samples, now: &Samples, passed: Duration) -> Self {
         let per_second = |count: f64| count / passed.as_secs_f64();
         let all = |family: Family| per_second(gained.sum(family.name, |_| true));
-        // A node of an earlier release has no kinds. Its Redis commands count only in P99.
-        let (counts, durations) = if gained.has(REQUESTS.name) {
-            (REQUESTS, &[REQUEST_DURATION.name][..])
-        } else {
-            let durations = &[CLIENT_REQUEST_DURATION.name, RESP_COMMAND_DURATION.name];
-            (CLIENT_REQUESTS, &durations[..])
-        };
-        let rate = |kind| per_second(gained.sum(counts.name, |labels| is_of(labels, &[kind])));
+        let durations = &[REQUEST_DURATION.name];
+        let rate = |kind| per_second(gained.sum(REQUESTS.name, |labels| is_of(labels, &[kind])));
         let p99 = |families: &[&str], wanted: &dyn Fn(&Labels) -> bool| {
             let seconds = gained.quantile(families, wanted, 0.99);
             seconds.map(|seconds| seconds * 1e3)
         };
-        let is_timed =
-            |labels: &Labels| is_of(labels, &RequestKind::TIMED) || kind_label(labels).is_none();
+        let is_timed = |labels: &Labels| is_of(labels, &RequestKind::TIMED);
         let errors = |status: Status| {
             let wanted = |labels: &Labels| labels.get("status") == Some(status.name());
             let families = [CLIENT_REQUESTS, RESP_FAILURES].into_iter();
@@ -199,17 +192,8 @@ impl Activity {
     }
 }
 
-/// The kind of the requests in a series, by its label `kind` or `op`.
-fn kind_label(labels: &Labels) -> Option<&str> {
-    labels.get("kind").or_else(|| {
-        let name = labels.get("op")?;
-        let opcode = Opcode::ALL.into_iter().find(|opcode| opcode.name() == name);
-        Some(opcode.map_or(RequestKind::Other, RequestKind::of).label())
-    })
-}
-
 fn is_of(labels: &Labels, kinds: &[RequestKind]) -> bool {
-    let found = kind_label(labels);
+    let found = labels.get("kind");
     kinds.iter().any(|kind| found == Some(kind.label()))
 }
 
@@ -314,19 +298,11 @@ mod tests {
 
     use super::*;
 
-    /// The series that every release has.
-    const RELEASED: &str = r#"
+    const SERIES: &str = r#"
 kelp_client_requests_total{op="put",status="ok"} 10
 kelp_client_requests_total{op="txn",status="no_leader"} 10
 kelp_client_requests_total{op="get",status="ok"} 6
 kelp_client_requests_total{op="status",status="ok"} 99
-kelp_client_request_duration_seconds_bucket{op="watch",le="0.25"} 0
-kelp_client_request_duration_seconds_bucket{op="watch",le="2"} 50
-kelp_resp_command_duration_seconds_bucket{le="0.25"} 8
-kelp_resp_command_duration_seconds_bucket{le="2"} 8
-"#;
-
-    const BY_KIND: &str = r#"
 kelp_node_requests_total{port="client",kind="write"} 20
 kelp_node_requests_total{port="redis",kind="write"} 4
 kelp_node_requests_total{port="redis",kind="read"} 8
@@ -351,7 +327,7 @@ kelp_resp_failures_total{status="bad_request"} 4
 
     #[test]
     fn rates_latencies_and_errors_cover_both_ports() {
-        let activity = activity(&format!("{RELEASED}{BY_KIND}"));
+        let activity = activity(SERIES);
         let rates = "writes_per_second reads_per_second failures_per_second errors_per_second";
         let errors = json!({"no_leader": 6.0, "bad_request": 2.0});
         assert_eq!(fields(&activity, rates), json!([12.0, 4.0, 6.0, errors]));
@@ -367,14 +343,5 @@ kelp_resp_failures_total{status="bad_request"} 4
         let table = table(&[activity], None);
         assert_eq!(table.lines().count(), 2, "{table}");
         assert!(table.ends_with("bad_request 2, no_leader 6\n"), "{table}");
-    }
-
-    #[test]
-    fn a_watch_is_no_latency_on_a_node_of_an_earlier_release() {
-        let found = fields(
-            &activity(RELEASED),
-            "writes_per_second reads_per_second p99_ms",
-        );
-        assert_eq!(found, json!([10.0, 3.0, 250.0]));
     }
 }

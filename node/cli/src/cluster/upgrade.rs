@@ -42,7 +42,7 @@ pub(crate) fn run(args: UpgradeArgs, context: Context<'_>) -> Result<Exit, Failu
         releases.extend(
             answers
                 .into_iter()
-                .filter_map(|own| Some((own.member.id, own.version?))),
+                .filter_map(|own| Some((own.member.id, own.version()?.to_owned()))),
         );
     }
     check_one_release(&releases)?;

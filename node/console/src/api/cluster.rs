@@ -1,7 +1,6 @@
 //! `GET /api/v1/cluster`: the status, samples and events of all members of one shard.
 
 mod collected;
-mod old_member;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +22,6 @@ use kelp_server::ports::services::administration::ReportedShard;
 use serde::Serialize;
 
 use super::login::Caller;
-use super::rounds::Unanswered;
 use super::{Api, Call};
 use crate::{ApiError, Query, json_response};
 
@@ -148,10 +146,7 @@ async fn renew(api: &Api, collected: &mut Collected) {
     let (own, clock) = (api.parts.node.node.get(), &api.parts.node.clock);
     let (began_ms, history) = (clock.wall().get(), &api.parts.history);
     let status = api.parts.node.view.status();
-    let (cluster_id, mut members) = (
-        status.report.cluster_id.clone(),
-        status.report.members.clone(),
-    );
+    let (cluster_id, mut members) = (status.cluster_id.clone(), status.members.clone());
     if !members.iter().any(|member| member.id == own) {
         members.push(ReportedMember {
             id: own,
@@ -170,7 +165,7 @@ async fn renew(api: &Api, collected: &mut Collected) {
         let own_report = own_status.map(|status| Box::new(history.report(seconds, status)));
         async move {
             let heard = match own_report {
-                Some(report) => MemberAnswer::Recent(report),
+                Some(report) => Ok(report),
                 None => query_member(api, &member, seconds).await,
             };
             (member, heard, clock.wall().get())
@@ -180,24 +175,10 @@ async fn renew(api: &Api, collected: &mut Collected) {
     collected.renew(cluster_id, began_ms, heard);
 }
 
-/// A member of an older version has only its status.
 async fn query_member(api: &Api, member: &ReportedMember, recent_seconds: u32) -> MemberAnswer {
-    let heard = match api
-        .request_report(member.id, RecentRequest { recent_seconds }.encode())
-        .await
-    {
-        Ok(json) => serde_json::from_str(&json).map(MemberAnswer::Recent),
-        Err(Unanswered::TooOld) => match old_member::status(api, member).await {
-            Ok(json) => serde_json::from_str(&json).map(MemberAnswer::Status),
-            Err(error) => {
-                return MemberAnswer::Nothing(format!("it has an older version, and {error}"));
-            }
-        },
-        Err(Unanswered::Failed(reason)) => return MemberAnswer::Nothing(reason),
-    };
-    heard.unwrap_or_else(|error| {
-        MemberAnswer::Nothing(format!("its report is not understood: {error}"))
-    })
+    let request = RecentRequest { recent_seconds }.encode();
+    let json = api.request_report(member.id, request).await?;
+    serde_json::from_str(&json).map_err(|error| format!("its report is not understood: {error}"))
 }
 
 impl<'a> Cluster<'a> {

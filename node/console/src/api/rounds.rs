@@ -57,21 +57,13 @@ impl<T> Round<T> {
     }
 }
 
-/// Why a member gave no report.
-#[derive(Debug)]
-pub(super) enum Unanswered {
-    /// Its version does not know the request.
-    TooOld,
-    Failed(String),
-}
-
 impl Api {
     /// Asks another node for a report. A member whose heartbeats have stopped costs 50 ms at most.
     pub(super) async fn request_report(
         &self,
         node: u16,
         request: String,
-    ) -> Result<String, Unanswered> {
+    ) -> Result<String, String> {
         let (node, members) = (NodeId::new(node), &self.parts.services.members);
         let heartbeats = || {
             let mut peers = self.parts.heartbeats.peers().into_iter();
@@ -95,11 +87,10 @@ impl Api {
             answer = answer => answer,
             () = silence(heartbeats), if is_member => Err("its heartbeats do not arrive".to_owned()),
         };
-        let answer = answer.map_err(Unanswered::Failed)?;
+        let answer = answer?;
         match answer.status {
             Status::Ok => Ok(answer.text),
-            Status::BadRequest => Err(Unanswered::TooOld),
-            _ => Err(Unanswered::Failed(answer.text)),
+            _ => Err(answer.text),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kelp_admin::lock::lock;
 use kelp_admin::status_report::{
-    FullStatus, ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
+    ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
     ReportedSetup, ReportedTransfer, StatusReport,
 };
 use kelp_raft::{RaftStatus, Role, SnapshotTransfer, SyncMode};
@@ -72,7 +72,7 @@ impl ClusterView for NodeView {
         }
     }
 
-    fn status(&self) -> FullStatus {
+    fn status(&self) -> StatusReport {
         let status = self.replica.raft.status();
         let answering = (status.role == Role::Leader).then(|| self.replica.raft.answering());
         let others =
@@ -86,7 +86,18 @@ impl ClusterView for NodeView {
         let sync = self.replica.raft.sync_mode();
         let (sending, members) = (status.snapshots.sending, status.members.into_iter());
         let (heartbeats, notices) = (self.heartbeats.peers(), self.alarms.raised());
-        let report = StatusReport {
+        let lifetime = self.material.snapshot().expiry.lifetime;
+        // Every election makes all nodes join, for a moment. That is no fault.
+        let behind = self.replica.behind();
+        let behind = behind.filter(|behind| *behind != Behind::Joining);
+        let raft = &self.replica.raft;
+        let offered = self.replica.hold.offered(raft).newest;
+        let rejoining = self.replica.shards.rejoin_progress();
+        let rejoining =
+            rejoining.map(|cause| format!("serves no slot until its shard has rejoined: {cause}"));
+        let host = &self.replica.shards.host;
+        let setup = ReportedSetup::new(&host.inherited, &host.ports, &self.material.summary());
+        StatusReport {
             cluster_id: self.cluster.to_string(),
             node: status.node.get(),
             role: reported_role(status.role),
@@ -106,35 +117,20 @@ impl ClusterView for NodeView {
             members: members.map(reported_member).collect(),
             heartbeats: heartbeats.iter().map(reported_heartbeat).collect(),
             quarantined: notices.iter().map(reported_quarantine).collect(),
-            hears_leader: Some(self.replica.leadership.route().is_some()),
+            hears_leader: self.replica.leadership.route().is_some(),
             answering: answering.map(|answering| answering.into_iter().map(NodeId::get).collect()),
             links,
             disk_full: self.disk_space.is_own_disk_full(),
             certificate_left_s: Some(self.certificate_left()),
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
-        };
-        let access = Some(self.access.report());
-        let lifetime = self.material.snapshot().expiry.lifetime;
-        // Every election makes all nodes join, for a moment. That is no fault.
-        let behind = self.replica.behind();
-        let behind = behind.filter(|behind| *behind != Behind::Joining);
-        let raft = &self.replica.raft;
-        let offered = self.replica.hold.offered(raft).newest;
-        let rejoining = self.replica.shards.rejoin_progress();
-        let rejoining =
-            rejoining.map(|cause| format!("serves no slot until its shard has rejoined: {cause}"));
-        let host = &self.replica.shards.host;
-        let setup = ReportedSetup::new(&host.inherited, &host.ports, &self.material.summary());
-        FullStatus {
-            setup: Some(setup),
-            held_at: (offered < raft.known_features().newest).then_some(offered),
-            report,
-            access,
+            access: self.access.report(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             certificate_lifetime_s: Some(lifetime.as_secs()),
-            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             behind: rejoining.or(behind.map(|behind| behind.to_string())),
             redis_port: self.redis_port,
+            held_at: (offered < raft.known_features().newest).then_some(offered),
             backups: self.backups.report(self.clock.wall()),
+            setup: Some(setup),
         }
     }
 }

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_admin::lock::lock;
-use kelp_admin::status_report::FullStatus;
+use kelp_admin::status_report::StatusReport;
 
 use super::Observer;
 use crate::replica::Replica;
@@ -94,7 +94,7 @@ impl History {
     }
 
     /// The report with the samples and events of the last `seconds`.
-    pub fn report(&self, seconds: u32, status: FullStatus) -> RecentReport {
+    pub fn report(&self, seconds: u32, status: StatusReport) -> RecentReport {
         let sources = &self.observer.inner.sources;
         let now_ms = sources.wall().get();
         let after = (now_ms / 1_000).saturating_sub(seconds.into());
@@ -105,7 +105,7 @@ impl History {
             table_bytes: storage.level_bytes.iter().sum(),
             compaction_debt_bytes: storage.compaction_debt_bytes,
             free_bytes: sources.disk_free(),
-            full: status.report.disk_full,
+            full: status.disk_full,
         };
         // The sampler starts no walk over the state, so a node that nobody watches makes none.
         drop(sources.data());

@@ -59,8 +59,7 @@ pub struct SlowRequest<Key = String> {
     pub request_bytes: u64,
     /// The start of the key, escaped. It is optional for a reader that may hide it.
     pub key: Key,
-    /// The client that sent it; older nodes omit this.
-    #[serde(default)]
+    /// The client that sent it.
     pub client: String,
 }
 

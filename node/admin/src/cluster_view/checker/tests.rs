@@ -8,7 +8,7 @@ use crate::testing::up_with;
 /// Node `id` under the leader 1, as a node of this version reports.
 fn node(id: u16) -> Answer {
     up_with(id, Some(1), |report| {
-        report.hears_leader = Some(true);
+        report.hears_leader = true;
         report.answering = (id == 1).then(|| (1..=5).collect());
         let others = (1..=5).filter(|peer| *peer != id);
         report.links = others
@@ -72,7 +72,7 @@ fn a_node_that_the_leader_does_not_hear_counts_for_nothing_though_it_answers() {
 #[test]
 fn a_node_that_does_not_hear_the_leader_or_cannot_reach_it_serves_nothing() {
     let mut deaf = nodes(3);
-    report(&mut deaf, 3).hears_leader = Some(false);
+    report(&mut deaf, 3).hears_leader = false;
     assert_eq!(checked(&deaf), SERVES_NOTHING);
     let mut mute = nodes(3);
     cut(&mut mute, 3, 1);
@@ -82,7 +82,7 @@ fn a_node_that_does_not_hear_the_leader_or_cannot_reach_it_serves_nothing() {
 #[test]
 fn a_leader_without_followers_has_no_quorum() {
     let mut answers = nodes(3);
-    report(&mut answers, 1).hears_leader = Some(false);
+    report(&mut answers, 1).hears_leader = false;
     assert_eq!(checked(&answers).0, Health::NoQuorum);
 }
 

@@ -64,7 +64,6 @@ fn a_full_disk_and_clock_skew_are_reported_while_the_cluster_serves() {
 #[test]
 fn a_member_that_is_cut_off_is_named_with_the_reason_that_the_leader_knows() {
     let leader = up_with(1, Some(1), |report| {
-        report.hears_leader = Some(true);
         report.answering = Some(vec![1, 2]);
         report.links = vec![ReportedLink {
             peer: 3,
@@ -100,7 +99,7 @@ fn a_certificate_is_mentioned_before_it_expires_and_blamed_after() {
 fn a_certificate_of_a_day_is_mentioned_in_its_last_hours() {
     let with_hours_left = |id, hours: i64| {
         let mut answer = up(id, Some(1));
-        answer.certificate_lifetime_s = Some(86_400);
+        answer.report.as_mut().unwrap().certificate_lifetime_s = Some(86_400);
         answer.report.as_mut().unwrap().certificate_left_s = Some(hours * 3_600);
         answer
     };

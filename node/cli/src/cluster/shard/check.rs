@@ -8,7 +8,7 @@ use kelp_admin::config::quantity::parse_duration;
 use kelp_command::interruption::Interruption;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_server::ports::services::administration::{
-    AffectedClients, CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
+    CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
 };
 use serde::Serialize;
 use tokio::time::sleep;
@@ -31,8 +31,6 @@ struct Collected {
     missing: Vec<u16>,
     waiting_pipelines: BTreeMap<u16, u64>,
     caching_clients: BTreeSet<String>,
-    /// The nodes that report neither of these.
-    older: BTreeSet<u16>,
 }
 
 #[derive(Serialize)]
@@ -109,15 +107,7 @@ impl Collected {
         for member in report.nodes {
             let unlisted = self.unlisted.entry(member.node).or_default();
             *unlisted = member.unlisted.max(*unlisted);
-            let affected = member.affected.unwrap_or_else(|| {
-                if self.older.insert(member.node) {
-                    terminal::message(format!(
-                        "node {} runs an older release, and reports no pipelines or caches",
-                        member.node
-                    ));
-                }
-                AffectedClients::default()
-            });
+            let affected = member.affected;
             let waiting = self.waiting_pipelines.entry(member.node).or_default();
             *waiting = affected.waiting_pipelines.max(*waiting);
             self.caching_clients.extend(affected.caching_clients);

@@ -92,7 +92,7 @@ impl ShardStatus {
         let nodes = answers.iter().zip(states(&answers));
         let mut problems: Vec<_> = nodes
             .filter(|(_, state)| *state != "up")
-            .map(|(answer, state)| match &answer.behind {
+            .map(|(answer, state)| match answer.behind() {
                 Some(cause) => format!("node {} {}", answer.member.id, printable(cause)),
                 None => format!("node {} is {state}", answer.member.id),
             })
@@ -112,7 +112,7 @@ impl ShardStatus {
         }
         let backups = answers
             .iter()
-            .find_map(|answer| answer.backups.as_ref()?.problem());
+            .find_map(|answer| answer.backups()?.problem());
         problems.extend(backups.map(|cause| format!("backups fail: {}", printable(cause))));
         Self {
             shard,

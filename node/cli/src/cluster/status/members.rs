@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::{Either, join_all, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_admin::cluster_view::Answer;
-use kelp_admin::status_report::{FullStatus, ReportedMember, StatusReport};
+use kelp_admin::status_report::{ReportedMember, StatusReport};
 use kelp_client::{ClientError, RequestOptions};
 use kelp_command::failure::unreached_hint;
 use kelp_command::refusal::is_denial;
@@ -56,7 +56,7 @@ impl Timeouts {
 /// An endpoint that answered, and its report.
 struct Contact {
     endpoint: String,
-    status: FullStatus,
+    status: StatusReport,
 }
 
 /// Queries every member. Also returns the report of the most up-to-date endpoint.
@@ -71,13 +71,11 @@ pub(crate) async fn query_members_for(
 ) -> Result<(StatusReport, Vec<Answer>), Failure> {
     let timeouts = Timeouts::of(target);
     let contacts = query_endpoints(target, timeouts).await?;
-    let best = contacts
-        .iter()
-        .max_by_key(|contact| contact.status.report.applied);
+    let best = contacts.iter().max_by_key(|contact| contact.status.applied);
     let Some(best) = best else {
         return Err(no_answer(Vec::new(), &target.endpoints));
     };
-    let report = best.status.report.clone();
+    let report = best.status.clone();
     let answers = query_each(target, timeouts, &contacts, &report, reports).await?;
     // An endpoint that is cut off has missed the changes of the members since.
     let voters = answers.iter().filter(|answer| answer.member.voter);
@@ -85,7 +83,7 @@ pub(crate) async fn query_members_for(
         .filter_map(|answer| answer.report.as_ref())
         .max_by_key(|newer| newer.members_since)
         .filter(|newer| newer.members_since > report.members_since)
-        .filter(|_| report.hears_leader == Some(false));
+        .filter(|_| !report.hears_leader);
     let Some(newest) = newest else {
         return Ok((report, answers));
     };
@@ -101,7 +99,7 @@ pub(crate) async fn query_shard_for(
 ) -> Result<(StatusReport, Vec<Answer>), Failure> {
     let timeouts = Timeouts::of(target);
     let contacts = query_endpoints(target, timeouts).await?;
-    let own = contacts.iter().map(|contact| &contact.status.report);
+    let own = contacts.iter().map(|contact| &contact.status);
     let own = own.filter(|report| nodes.iter().any(|node| node.id == report.node));
     let mut report = own.max_by_key(|report| report.applied).cloned();
     let queries = nodes
@@ -114,7 +112,7 @@ pub(crate) async fn query_shard_for(
         .is_none_or(|report| report.members.is_empty())
         && let Some(answer) = queries.next().await
     {
-        report = answer.ok().map(|(status, _)| status.report);
+        report = answer.ok().map(|(status, _)| status);
     }
     let report = report.ok_or_else(|| Failure::unavailable("none of its nodes answers"))?;
     let answers = query_each(target, timeouts, &contacts, &report, reports).await?;
@@ -197,18 +195,18 @@ async fn query_member(
     contacts: &[Contact],
     cluster: &str,
     member: &ReportedMember,
-) -> Result<(FullStatus, Route), Failure> {
+) -> Result<(StatusReport, Route), Failure> {
     let is_member =
         |report: &StatusReport| report.node == member.id && report.cluster_id == *cluster;
     let mut known = contacts.iter();
-    if let Some(contact) = known.find(|contact| is_member(&contact.status.report)) {
+    if let Some(contact) = known.find(|contact| is_member(&contact.status)) {
         let route = Route::Direct(contact.endpoint.clone());
         return Ok((contact.status.clone(), route));
     }
     let deadline = timeouts.deadline();
     let direct = Box::pin(async {
         let status = query_status(target, &member.client, deadline).await?;
-        if !is_member(&status.report) {
+        if !is_member(&status) {
             let text = format!("another node answers at {}", member.client);
             return Err(Failure::refused(text));
         }
@@ -231,7 +229,7 @@ async fn query_through(
     contacts: &[Contact],
     node: u16,
     deadline: Instant,
-) -> Result<(FullStatus, Route), Failure> {
+) -> Result<(StatusReport, Route), Failure> {
     let mut failure = no_answer(Vec::new(), &target.endpoints);
     for contact in contacts {
         let route = Route::Through {
@@ -240,7 +238,7 @@ async fn query_through(
         };
         let report = route.report(target, ReportKind::Status, deadline).await;
         match report.and_then(|json| decode(&json, &contact.endpoint)) {
-            Ok(status) if status.report.cluster_id == contact.status.report.cluster_id => {
+            Ok(status) if status.cluster_id == contact.status.cluster_id => {
                 return Ok((status, route));
             }
             Ok(_) => {}
@@ -309,13 +307,13 @@ pub(crate) async fn query_status(
     target: &Target,
     endpoint: &str,
     deadline: Instant,
-) -> Result<FullStatus, Failure> {
+) -> Result<StatusReport, Failure> {
     let route = Route::Direct(endpoint.to_owned());
     let json = route.report(target, ReportKind::Status, deadline).await?;
     decode(&json, endpoint)
 }
 
-fn decode(json: &str, endpoint: &str) -> Result<FullStatus, Failure> {
+fn decode(json: &str, endpoint: &str) -> Result<StatusReport, Failure> {
     serde_json::from_str(json).map_err(|error| {
         Failure::refused(format!(
             "{endpoint} sent a status that is not understood: {error}"

@@ -58,7 +58,7 @@ async fn look_at(pod: &Pod, signal: &FoundingSignal, member: &MemberSettings) ->
     let deadline = Instant::now() + 2 * RETRY_PAUSE;
     match query_status(&pod.target, &member.client, deadline).await {
         // A restored node has a state before it has a log.
-        Ok(status) if status.report.last_log.or(status.report.applied).is_some() => Seen::HasLog,
+        Ok(status) if status.last_log.or(status.applied).is_some() => Seen::HasLog,
         Ok(_) => Seen::RunningEmpty,
         Err(_) => Seen::Silent(format!("node {node} at {host}: {cause}")),
     }

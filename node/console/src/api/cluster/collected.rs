@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kelp_admin::cluster_view::Answer;
-use kelp_admin::status_report::{FullStatus, ReportedMember};
+use kelp_admin::status_report::{ReportedMember, StatusReport};
 use kelp_server::observe::history::{
     DiskFigures, EVENT_COUNT_MAX, Event, RecentReport, SampleRing,
 };
@@ -19,14 +19,8 @@ const CLOCK_DIFFERENCE_MIN_MS: u64 = 1_500;
 /// Members notice the same thing within this time of each other, as each checks once a second.
 const SAME_EVENT_MS: u64 = 2_000;
 
-/// A member's answer.
-pub(super) enum MemberAnswer {
-    Recent(Box<RecentReport>),
-    /// From an older version.
-    Status(Box<FullStatus>),
-    /// With the reason.
-    Nothing(String),
-}
+/// A member's report, or the reason why there is none.
+pub(super) type MemberAnswer = Result<Box<RecentReport>, String>;
 
 /// Invariant: each of `answers` has its entry in `mirrors`.
 #[derive(Default)]
@@ -75,11 +69,7 @@ impl Collected {
         for (member, heard, arrived_ms) in answers {
             let mut mirror = mirrors.remove(&member.id).unwrap_or_default();
             mirror.disk = None;
-            let status = match heard {
-                MemberAnswer::Recent(report) => Ok(self.merge(&mut mirror, *report, arrived_ms)),
-                MemberAnswer::Status(status) => Ok(*status),
-                MemberAnswer::Nothing(reason) => Err(reason),
-            };
+            let status = heard.map(|report| self.merge(&mut mirror, *report, arrived_ms));
             mirror.has_missed_round = status.is_err();
             self.mirrors.insert(member.id, mirror);
             self.answers.push(match status {
@@ -121,7 +111,12 @@ impl Collected {
         }
     }
 
-    fn merge(&mut self, mirror: &mut Mirror, report: RecentReport, arrived_ms: u64) -> FullStatus {
+    fn merge(
+        &mut self,
+        mirror: &mut Mirror,
+        report: RecentReport,
+        arrived_ms: u64,
+    ) -> StatusReport {
         let behind_ms = arrived_ms.checked_signed_diff(report.now_ms);
         let behind_ms = behind_ms.filter(|behind| behind.unsigned_abs() >= CLOCK_DIFFERENCE_MIN_MS);
         let behind_ms = behind_ms.unwrap_or(0);

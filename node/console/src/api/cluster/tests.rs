@@ -1,6 +1,5 @@
 //! The golden report and answer, and how answers of several rounds are joined.
 
-use kelp_admin::status_report::FullStatus;
 use kelp_admin::testing::up;
 use kelp_server::observe::history::RecentReport;
 use serde_json::{Value, json};
@@ -22,17 +21,7 @@ const LOOPBACK: ClientRoute<'static> = ClientRoute {
 fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
     RecentReport {
         now_ms: second * 1_000 + 400,
-        status: FullStatus {
-            redis_port: None,
-            held_at: None,
-            backups: None,
-            setup: None,
-            report: up(node, Some(1)).report.unwrap(),
-            access: None,
-            version: None,
-            certificate_lifetime_s: None,
-            behind: None,
-        },
+        status: up(node, Some(1)).report.unwrap(),
         disk: DiskFigures {
             log_bytes: 64 << 20,
             tables: 6,
@@ -55,12 +44,13 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
     }
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "it stands beside `nothing`")]
 fn recent(node: u16, second: u64, requests: &[Option<u32>]) -> MemberAnswer {
-    MemberAnswer::Recent(Box::new(report(node, second, requests)))
+    Ok(Box::new(report(node, second, requests)))
 }
 
 fn nothing() -> MemberAnswer {
-    MemberAnswer::Nothing("connection refused".to_owned())
+    Err("connection refused".to_owned())
 }
 
 fn renew(collected: &mut Collected, second: u64, answers: Vec<MemberAnswer>) {
@@ -107,12 +97,12 @@ fn the_report_between_nodes_is_golden() {
 
 #[test]
 fn the_answer_is_golden() {
-    let old = MemberAnswer::Status(Box::new(report(3, NOW, &[]).status));
+    let idle = recent(3, NOW, &[]);
     // The clock of node 2 is an hour ahead.
     let ahead = recent(2, NOW + 3_600, &[Some(5)]);
     let mut collected = Collected::default();
     let own = recent(1, NOW, &[Some(100), None, Some(104)]);
-    renew(&mut collected, NOW, vec![own, ahead, old, nothing()]);
+    renew(&mut collected, NOW, vec![own, ahead, idle, nothing()]);
     let mut answer = answer(&collected, "series=requests,lag", "%R~a:* +@read +@metrics");
     answer.version = "0.1.0";
     check_golden("http_cluster.json", &answer);
@@ -176,7 +166,7 @@ fn what_several_members_notice_is_one_event() {
         };
         let mut report = report(node, NOW, &[]);
         report.events = at_ms.iter().map(event).collect();
-        MemberAnswer::Recent(Box::new(report))
+        Ok(Box::new(report))
     };
     let mut collected = Collected::default();
     let answers = vec![noticed(1, &[1_050, 9_000]), noticed(2, &[1_000])];
@@ -197,11 +187,7 @@ fn extreme_reports_cause_no_panic() {
         (report.now_ms, report.samples.start, report.events[0].at_ms) = (now_ms, start, start);
         read_any_report(report.encode().as_bytes());
         let mut collected = Collected::default();
-        renew(
-            &mut collected,
-            NOW,
-            vec![MemberAnswer::Recent(Box::new(report))],
-        );
+        renew(&mut collected, NOW, vec![Ok(Box::new(report))]);
         assert!(
             answer(&collected, "", "+@metrics").members[0]
                 .samples

@@ -2,7 +2,7 @@
 //!
 //! Format: docs/formats/peer.md. Readers ignore fields and series that they do not know.
 
-use kelp_admin::status_report::FullStatus;
+use kelp_admin::status_report::StatusReport;
 use serde::{Deserialize, Serialize};
 
 use super::{Event, Samples};
@@ -30,7 +30,7 @@ impl RecentRequest {
 pub struct RecentReport {
     /// The node's clock, which the times of its samples and events follow.
     pub now_ms: u64,
-    pub status: FullStatus,
+    pub status: StatusReport,
     pub disk: DiskFigures,
     pub samples: Samples,
     pub events: Vec<Event>,

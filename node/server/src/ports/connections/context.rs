@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_admin::status_report::FullStatus;
+use kelp_admin::status_report::StatusReport;
 use kelp_seams::{Clock, Executor};
 use kelp_state::{ClusterId, NodeId};
 
@@ -31,7 +31,7 @@ pub trait ClusterView: Send + Sync + 'static {
     /// The hints for a refusal. Must be cheap: it is called for every refusal.
     fn hints(&self) -> Arc<Hints>;
     /// This node's status report.
-    fn status(&self) -> FullStatus;
+    fn status(&self) -> StatusReport;
 }
 
 /// Produces the reports of this node.
@@ -46,7 +46,7 @@ pub(crate) struct NodeReports {
 impl Reports for NodeReports {
     fn report(&self, kind: ReportKind) -> String {
         match kind {
-            ReportKind::Status => self.view.status().to_json(),
+            ReportKind::Status => self.view.status().encode(),
             ReportKind::Metrics => self.observer.render(),
             ReportKind::SlowLog => self.slow_log.to_json(self.clock.monotonic()),
         }

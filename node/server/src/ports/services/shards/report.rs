@@ -47,8 +47,8 @@ pub struct NodeFindings {
     pub findings: Vec<ReportedFinding>,
     /// The number of those beyond the limits of that list.
     pub unlisted: u64,
-    /// The clients that a split would slow down. `None` from a node of release 0.3.0.
-    pub affected: Option<AffectedClients>,
+    /// The clients that a split would slow down.
+    pub affected: AffectedClients,
 }
 
 /// Violations by one kind of request that differ only in the ids within their keys.
@@ -77,7 +77,7 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
         nodes: vec![own_findings(&service.shards)],
         ..SlotRuleReport::default()
     };
-    // Without a change there is nothing to wait for, and members may be of an older release.
+    // Without a change there is nothing to wait for.
     let members = raft.status().members.into_keys();
     let others = members.filter(|node| *node != port.node && rule.changed != Revision::ABSENT);
     let answers = others.map(|node| async move {
@@ -131,6 +131,6 @@ pub(super) fn own_findings(shards: &Shards) -> NodeFindings {
         changed: rule.changed.get(),
         findings: listed.collect(),
         unlisted: findings.unlisted_count,
-        affected: Some(shards.affected.report(rule.check.get())),
+        affected: shards.affected.report(rule.check.get()),
     }
 }
