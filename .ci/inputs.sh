@@ -33,7 +33,7 @@ declare -rA stage_inputs=(
     ['tool-lints']="scripts/deploy-check $checks/history-oracle $checks/clients/redis-rs cluster-tests/kit node/history storage raft client clippy.toml"
 )
 
-# `seeds` stands for seeds-1 to seeds-10, and `upgrade` for the upgrade from each release.
+# `seeds` stands for seeds-1 to seeds-10.
 declare -rA part_inputs=(
     ['tests']="$simulator scripts/chaos scripts/bench scripts/fuzz scripts/xtask docs deploy README.md"
     ['crashes']="storage $checks/crashes"
@@ -44,7 +44,7 @@ declare -rA part_inputs=(
     ['seeds']="$simulator $checks/simulator"
     ['planted-bugs']="$simulator $checks/planted-bugs"
     ['fuzz']="$program scripts/fuzz $checks/fuzz"
-    ['upgrade']="$program $checks/upgrade $checks/shard-upgrade $checks/support"
+    ['upgrade']="$program $checks/upgrade $checks/shard-upgrade $checks/support docs/operations/upgrades.md"
     ['backup-seeds']="$simulator $checks/backup-seeds $checks/simulator"
     ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
     ['shards']="$program $checks/shards $checks/shard-operator docs/operations/one-group.md $checks/clients $checks/support"

@@ -12,8 +12,8 @@ export CARGO_TERM_COLOR=never DEBIAN_FRONTEND=noninteractive PIP_ROOT_USER_ACTIO
 # other stages, because a change rebuilds crates with C code.
 export CXX=/bin/false
 
-# The commits of the releases.
-declare -rA releases=(['0.1.0']=20c01f6 ['0.2.0']=21ae8314 ['0.3.0']=92db4897 ['0.4.0']=3786b8dd)
+# The commits of the releases that a check needs.
+declare -rA releases=(['0.2.0']=21ae8314 ['0.4.0']=3786b8dd)
 # Code that this release has is not checked by the linters that came later.
 readonly unlinted_release=${releases['0.2.0']}
 

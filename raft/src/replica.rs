@@ -98,6 +98,7 @@ struct Inner {
     /// Reads that came before their entry was applied.
     reads_waited: AtomicU64,
     known: KnownFeatures,
+    serves_from: u32,
     /// See [`Raft::wrote_in`].
     wrote_in: Boot,
     /// Held while the membership or the sync mode is being changed by this node.
@@ -144,9 +145,12 @@ impl Raft {
     pub fn view_alone(&self) -> Option<StateView> {
         let inner = &self.inner;
         // The progress is read before the view is taken, so the view includes at least that much.
-        let applied = inner.progress.borrow().applied;
+        let Progress {
+            applied, features, ..
+        } = *inner.progress.borrow();
         let is_running = inner.status_changes.has_changed().is_ok();
-        if !is_running || !inner.reads.sole_voter.may_read(applied) {
+        if !is_running || features < inner.serves_from || !inner.reads.sole_voter.may_read(applied)
+        {
             return None;
         }
         Some(inner.state.view().asked_at(inner.time.known_now()?))
@@ -162,7 +166,9 @@ impl Raft {
         max_age: Duration,
         index: Option<LogIndex>,
     ) -> Result<Option<StateView>, StateError> {
-        let Some(ConfirmedPoint { asked, point }) = self.inner.reads.proved() else {
+        let Some(ConfirmedPoint { asked, point }) =
+            self.inner.reads.proved().filter(|_| self.serves())
+        else {
             return Ok(None);
         };
         let now = self.inner.clock.monotonic();
@@ -180,7 +186,8 @@ impl Raft {
         Ok(is_enough.then_some(view))
     }
 
-    /// Waits until the entry at `index` is applied and visible to readers.
+    /// Waits until the entry at `index` is applied and visible to readers, and the replica
+    /// [serves](Raft::serves).
     pub async fn wait_applied(&self, index: LogIndex, deadline: Duration) -> Result<(), ReadError> {
         if mutant!("read_before_apply") {
             return Ok(());
@@ -189,7 +196,10 @@ impl Raft {
         if progress.borrow().applied < Some(index) {
             self.inner.reads_waited.fetch_add(1, Ordering::Relaxed);
         }
-        let reached = progress.wait_for(|progress| progress.applied >= Some(index));
+        let serves_from = self.inner.serves_from;
+        let reached = progress.wait_for(|progress| {
+            progress.applied >= Some(index) && progress.features >= serves_from
+        });
         match tokio::time::timeout(deadline, reached).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::Stopped),

@@ -23,7 +23,8 @@ use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{BackupSchedule, EntryLimits};
-use kelp_state::{ClusterId, NodeId, SHARD_FEATURES};
+use kelp_server::replica::features::SERVING_FEATURES;
+use kelp_state::{ClusterId, NodeId};
 use kelp_storage::Seams;
 
 use super::plan::Plan;
@@ -88,9 +89,9 @@ pub(super) fn plan(seed: u64) -> Plan {
     if rng.chance(600) {
         knobs.retention = LogRetention::default();
     }
-    // The upgrade is held: there are no epochs.
+    // The step `upgrade` then has something to do.
     if rng.chance(300) {
-        knobs.features.newest = SHARD_FEATURES;
+        knobs.features.newest = SERVING_FEATURES;
     }
     plan
 }

@@ -10,6 +10,7 @@ use kelp_seams::Clock;
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
 };
+use kelp_server::replica::features::SERVING_FEATURES;
 use kelp_server::security::tls::PortTls;
 use kelp_state::{KnownFeatures, NodeId};
 use kelp_storage::{Database, OpenError, Seams};
@@ -84,6 +85,8 @@ pub(crate) struct SimNode {
     starts: u64,
     /// The feature versions that the installed binary supports.
     features: KnownFeatures,
+    /// The one from which it serves.
+    serves_from: u32,
     frozen: Option<Duration>,
     /// The wall clock offset, which survives restarts.
     skew_millis: i64,
@@ -99,6 +102,7 @@ impl SimNode {
         Self {
             id,
             features: setup.knobs.features,
+            serves_from: setup.knobs.serves_from,
             setup,
             rng,
             disk,
@@ -262,6 +266,7 @@ impl SimNode {
         };
         let mut options = NodeOptions {
             features: self.features,
+            serves_from: self.serves_from,
             ..self.setup.options(self.id, clock)
         };
         if !self.seeds.is_empty() {
@@ -325,6 +330,7 @@ impl SimNode {
     /// Simulates installing another binary, which takes effect at the next start.
     pub(crate) fn install(&mut self, known: KnownFeatures) {
         self.features = known;
+        self.serves_from = SERVING_FEATURES;
     }
 
     /// Puts another disk into a machine without a process.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{EntryLimits, RespOrder, RespOutage};
-use kelp_server::replica::features::KNOWN_FEATURES;
+use kelp_server::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;
@@ -334,7 +334,7 @@ fn knobs(rng: &SimRng) -> Knobs {
             level_0_compaction_tables: size(rng.within(2, 5)),
             level_0_stop_tables: size(rng.within(8, 20)),
             compaction_bytes_per_second: None,
-            sstable_format: SstableFormat::V1,
+            sstable_format: SstableFormat::V2,
             manifest_bytes: kibibytes(&[4, 16, 1_024]),
             scrub_interval: scrub
                 .chance(667)
@@ -351,6 +351,7 @@ fn knobs(rng: &SimRng) -> Knobs {
             flush_bytes: kibibytes(&[4, 16, 64, 1_024]),
         },
         features: KNOWN_FEATURES,
+        serves_from: SERVING_FEATURES,
         holds_upgrade: false,
         resp_order: RespOrder::default(),
         // Scripts demand each reply within a fixed time.

@@ -13,6 +13,7 @@ mod elections;
 mod expiry;
 mod holds;
 mod members;
+mod old_data;
 mod old_disks;
 mod partition;
 mod power;
@@ -101,7 +102,7 @@ pub(crate) fn all() -> &'static [Scenario] {
         old_disks::OLD_COUNTER,
         old_disks::NEVER_STARTED,
         upgrades::ROLLING,
-        upgrades::CONVERSION,
+        old_data::CONVERSION,
         holds::HELD_WRITES,
     ]
 }

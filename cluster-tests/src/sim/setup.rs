@@ -79,6 +79,8 @@ pub(crate) struct Knobs {
     pub(crate) retention: LogRetention,
     /// The feature versions that the initial binaries support.
     pub(crate) features: KnownFeatures,
+    /// The feature version from which the initial binaries serve.
+    pub(crate) serves_from: u32,
     /// The option `hold_upgrade`.
     pub(crate) holds_upgrade: bool,
     /// The option `resp_order`.

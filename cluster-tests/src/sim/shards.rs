@@ -65,6 +65,8 @@ pub(crate) enum ShardRun {
     Backups,
     /// Single faults of the relay, after which each reply is known.
     Relay,
+    /// Two shards below the feature version from which nodes serve start with one member and one shard down.
+    OldCluster,
 }
 
 impl ShardRun {
@@ -76,7 +78,7 @@ impl ShardRun {
                 SimRng::new(seed).fork("has faults").chance(FAULTS_PERMILLE)
             }
             Self::Growth => true,
-            Self::Suspension | Self::Throughput | Self::Relay => false,
+            Self::Suspension | Self::Throughput | Self::Relay | Self::OldCluster => false,
         };
         plan.faults = faults::KINDS.into_iter().filter(|_| has_faults).collect();
         plan.workloads.clear();
@@ -105,6 +107,7 @@ impl ShardRun {
                 }
             }
             Self::Suspension => knobs.holds_upgrade = seed.is_multiple_of(2),
+            Self::OldCluster => upgrade::prepare_old_cluster(knobs),
             Self::Backups => {}
         }
         plan
@@ -116,6 +119,7 @@ impl ShardRun {
         let (script, tag_count): (fn(&mut Sharded) -> _, _) = match self {
             Self::Split => (scripts::split_with_relay, 16),
             Self::Relay => (relay::all, 8),
+            Self::OldCluster => (upgrade::old_cluster, 8),
             Self::Backups => (backups::split, 16),
             Self::Suspension => (suspension::hold, 8),
             Self::Growth => (scripts::growth, 64),

@@ -31,9 +31,9 @@ async fn a_held_upgrade_keeps_the_feature_version_until_it_is_finished() {
             "certs issue --ca-dir ca --node {node} --out n{node}"
         ));
         // A new cluster is not held.
-        start(node, "--feature-version-max 8 --hold-upgrade")
+        start(node, "--feature-version-max 21 --hold-upgrade")
     });
-    wait_until(async || version().await == Some(8)).await;
+    wait_until(async || version().await == Some(21)).await;
     kelp.check("upgrade finish --timeout 1s", 3, "feature_version_max");
 
     nodes[0].end(Signal::TERM).unwrap();
@@ -45,10 +45,10 @@ async fn a_held_upgrade_keeps_the_feature_version_until_it_is_finished() {
     nodes[1] = start(2, "");
     for leader in [1, 2] {
         wait_until(async || kelp.run(&format!("leader move {leader}")).is_success()).await;
-        let user = "user add a --role read --database 1 --timeout 1s";
+        let user = "user add a --rules ~a?b --timeout 1s";
         kelp.check(user, 3, "holds the upgrade");
     }
-    kelp.check("status", 0, "the upgrade is held at feature version 8");
+    kelp.check("status", 0, "the upgrade is held at feature version 21");
 
     kelp.check("upgrade finish", 0, "the upgrade is finished");
     wait_until(async || version().await == Some(KNOWN_FEATURES.newest.into())).await;

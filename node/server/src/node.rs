@@ -47,7 +47,7 @@ use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::backups::BackupTask;
-use crate::replica::features::KNOWN_FEATURES;
+use crate::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
 use crate::replica::quarantine::DamageStop;
 use crate::replica::restored::{RestoreCheck, other_history_text};
 use crate::replica::rollback::RaftGate;
@@ -115,6 +115,8 @@ pub struct NodeOptions {
     pub retention: LogRetention,
     /// The supported feature versions: [`KNOWN_FEATURES`], except in upgrade tests.
     pub features: KnownFeatures,
+    /// [`SERVING_FEATURES`], except where the simulator writes the data of an older cluster.
+    pub serves_from: u32,
     /// Bytes of snapshots that are sent per second, to all receivers together.
     pub snapshot_bytes_per_second: u64,
     /// Limits on log entries in flight.
@@ -185,6 +187,7 @@ impl NodeOptions {
             disk_free_min: 0,
             retention: LogRetention::default(),
             features: KNOWN_FEATURES,
+            serves_from: SERVING_FEATURES,
             snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
             entries: EntryLimits::default(),
             memory: || None,

@@ -40,6 +40,9 @@ pub use links::PeerLinks;
 pub use mesh::PeerMesh;
 pub use server::PeerServer;
 
+/// The feature version that a peer must support: that of release 0.4.0.
+pub(crate) const FEATURES_MIN: u32 = 21;
+
 /// This node's identity on the peer links, and its limits.
 #[derive(Clone, Debug)]
 pub struct PeerOptions {

@@ -28,7 +28,7 @@ use std::time::Duration;
 use kelp_raft::{Raft, Timing};
 use kelp_seams::{Clock, Monotonic};
 use kelp_state::access::Credential;
-use kelp_state::{ACCESS_FEATURES, Command, GroupId, Operation};
+use kelp_state::{Command, GroupId, Operation};
 use kelp_storage::Seams;
 
 use apply_lag::ApplyLag;
@@ -118,7 +118,6 @@ impl Replica {
         deadline: Monotonic,
         awaits_outcome: bool,
     ) -> Option<QueuedWrite> {
-        let credential = self.logged(credential);
         QueuedWrite::new(
             &self.proposer,
             credential,
@@ -126,14 +125,5 @@ impl Replica {
             deadline,
             awaits_outcome,
         )
-    }
-
-    /// Before the feature version of users, all have all rights and commands carry no credential.
-    fn logged(&self, credential: Credential) -> Credential {
-        if self.raft.features() < ACCESS_FEATURES {
-            Credential::Anonymous
-        } else {
-            credential
-        }
     }
 }

@@ -19,7 +19,6 @@ use kelp_client::{Client, ClientError, Login, RequestOptions, Status, Tls};
 use kelp_raft::RestoreError;
 use kelp_seams::{OsRng, SystemClock};
 use kelp_server::node::{NodeAddresses, NodeOptions, StartError, resident_memory};
-use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_server::security::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_state::{ClusterId, Member, NodeId};
 use kelp_storage::seams::RealFs;
@@ -261,7 +260,7 @@ impl TestCluster {
             database: self.options.database(),
             disk_free_min: DISK_FREE_MIN,
             snapshot_bytes_per_second: self.options.snapshot_bytes_per_second(),
-            features: self.options.features.unwrap_or(KNOWN_FEATURES),
+            features: self.options.features(),
             memory: resident_memory,
             memory_bytes: self.options.memory_bytes,
             frame_time_max: self.options.frame_seconds.map(Duration::from_secs),

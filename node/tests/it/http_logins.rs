@@ -79,7 +79,6 @@ impl Site {
         site
     }
 
-    /// Waits for the feature version of users and Redis commands, which the leader raises by itself.
     fn add_user(&self, name: &str, rules: &str) {
         let (request, options) = (set_user(name, rules), long_timeout());
         eventually(|| block_on(self.0.client(0).change_members(&request, &options)).ok());

@@ -35,8 +35,6 @@ pub(crate) mod wire;
 use std::thread;
 use std::time::Duration;
 
-use kelp_state::{ACCESS_FEATURES, KnownFeatures};
-
 use crate::cluster::{ClusterOptions, TestCluster, block_on, eventually, wait_until};
 use wire::{Wire, encode};
 
@@ -49,15 +47,6 @@ fn alone_with(options: ClusterOptions) -> (TestCluster, Wire) {
     let cluster = TestCluster::start_with(1, options);
     let wire = cluster.wire(cluster.wait_for_leader());
     (cluster, wire)
-}
-
-/// Nodes that know only the feature versions of release 0.2.0.
-fn release_0_2() -> ClusterOptions {
-    let features = KnownFeatures {
-        oldest: 1,
-        newest: ACCESS_FEATURES,
-    };
-    ClusterOptions::with(|options| options.features = Some(features))
 }
 
 /// A cluster of three, and a connection to each node.

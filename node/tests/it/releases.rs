@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use kelp_admin::status_report::ReportedMember;
-use kelp_server::replica::features::KNOWN_FEATURES;
+use kelp_server::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
 use kelp_state::{ClusterId, LogIndex, Member, StateView};
 use kelp_storage::Direction;
 use kelp_test_kit::Kelp;
@@ -41,6 +41,32 @@ releases! {
     release_0_2_0: "0.2.0",
     release_0_3_0: "0.3.0",
     release_0_4_0: "0.4.0",
+}
+
+#[test]
+fn an_old_cluster_serves_while_a_member_and_a_shard_are_down() {
+    for running in [[0, 1], [4, 5]] {
+        let (kelp, recordings) = unpack("0.3.0");
+        let recording = recordings
+            .iter()
+            .find(|own| own.folder == "shards")
+            .unwrap();
+        let mut cluster = recording.prepare(&kelp);
+        for at in running {
+            cluster.start_node(at);
+        }
+        // The slot of `b` is in the lower half, and that of `a` in the upper one.
+        let key = if running[0] == 0 { "{b}new" } else { "{a}new" };
+        for at in running {
+            cluster.wire(at).until(&format!("SET {key} 1"), "OK");
+            let used = cluster.nodes[at].view().features().unwrap();
+            assert_eq!(used, SERVING_FEATURES);
+        }
+        for at in (0..recording.nodes.len()).filter(|at| !running.contains(at)) {
+            cluster.start_node(at);
+        }
+        recording.check_replay(&cluster);
+    }
 }
 
 /// One cluster of an archive, as its `expected.json` describes it.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::Clock;
-use kelp_state::{GroupId, KnownFeatures, NodeId};
+use kelp_state::{GroupId, NodeId};
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 
 use crate::base::codec::Codec;
@@ -43,7 +43,6 @@ pub(crate) struct Server {
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) submitted_vote: Arc<SubmittedVote>,
     pub(crate) failover: Arc<Failover>,
-    pub(crate) known: KnownFeatures,
 }
 
 impl PeerHandler for Server {
@@ -65,10 +64,6 @@ impl PeerHandler for Server {
         }
         .boxed()
     }
-
-    fn features(&self) -> u32 {
-        self.known.newest
-    }
 }
 
 type Answer = BoxFuture<'static, Result<Bytes, HandleError>>;
@@ -81,7 +76,6 @@ impl Server {
             return Err(HandleError::Malformed(format!("group {group} is not here")));
         }
         let kind = RaftKind::from_u8(kind)
-            .filter(|kind| kind.features_min() <= self.known.newest)
             .ok_or_else(|| HandleError::Malformed(format!("kind {kind} is unknown")))?;
         let receiver = || Arc::clone(&self.snapshots);
         let answer = match kind {

@@ -24,9 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Boottime, Clock, WallMillis, mutant};
-use kelp_state::{
-    DATES, MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader,
-};
+use kelp_state::{MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
@@ -147,8 +145,8 @@ impl ReplicatedClock {
 
     /// The operations to propose so that other nodes and this node's next boot learn its offsets.
     pub(crate) fn offset_updates(&self, written: Option<MachineClock>) -> Vec<Operation> {
-        let Progress { time, features, .. } = *self.progress.borrow();
-        let Some(now) = self.known_now().filter(|_| features >= DATES) else {
+        let time = self.progress.borrow().time;
+        let Some(now) = self.known_now() else {
             return Vec::new();
         };
         let mut updates = Vec::new();

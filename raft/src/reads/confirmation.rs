@@ -62,8 +62,6 @@ pub(crate) enum Answer {
     Confirms,
     /// It knows of a later one.
     Refuses,
-    /// Its binary does not support the request.
-    Outdated,
 }
 
 impl Answer {
@@ -83,8 +81,6 @@ pub(crate) enum Verdict {
     Leads,
     /// No majority can confirm any more.
     Replaced,
-    /// A majority may support this leader, but too many voters run an older binary.
-    Outdated,
     /// More answers are needed.
     Open,
 }
@@ -95,7 +91,6 @@ pub(crate) struct Tally<'a> {
     voters: &'a [BTreeSet<NodeId>],
     confirming: BTreeSet<NodeId>,
     refusing: BTreeSet<NodeId>,
-    outdated: BTreeSet<NodeId>,
 }
 
 impl<'a> Tally<'a> {
@@ -104,7 +99,6 @@ impl<'a> Tally<'a> {
             voters,
             confirming: BTreeSet::new(),
             refusing: BTreeSet::new(),
-            outdated: BTreeSet::new(),
         }
     }
 
@@ -112,23 +106,15 @@ impl<'a> Tally<'a> {
         match answer {
             Answer::Confirms => self.confirming.insert(voter),
             Answer::Refuses => self.refusing.insert(voter),
-            Answer::Outdated => self.outdated.insert(voter),
         };
     }
 
     /// The voters that have not answered.
     pub(crate) fn silent(&self) -> BTreeSet<NodeId> {
         let voters = self.voters.iter().flatten();
-        let silent = voters.filter(|voter| {
-            let answered = [&self.confirming, &self.refusing, &self.outdated];
-            !answered.iter().any(|answered| answered.contains(voter))
-        });
+        let silent = voters
+            .filter(|voter| !self.confirming.contains(voter) && !self.refusing.contains(voter));
         silent.copied().collect()
-    }
-
-    /// Whether any voter's binary does not support the request.
-    pub(crate) fn has_outdated(&self) -> bool {
-        !self.outdated.is_empty()
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
@@ -137,8 +123,6 @@ impl<'a> Tally<'a> {
             Verdict::Leads
         } else if !self.is_majority(may_confirm) {
             Verdict::Replaced
-        } else if !self.is_majority(|voter| may_confirm(voter) && !self.outdated.contains(voter)) {
-            Verdict::Outdated
         } else {
             Verdict::Open
         }

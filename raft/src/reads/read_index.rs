@@ -14,9 +14,6 @@
 //! have fixed its position. There is no lease, so reads never depend on clocks. They also continue
 //! while the followers' disks stall.
 //!
-//! Voters with an older binary cannot confirm. If too few others remain, the round commits an empty
-//! entry instead and uses its position.
-//!
 //! The last round's result is cached. Stale reads use it if that round began recently enough.
 
 use std::future::Future;
@@ -27,10 +24,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kelp_seams::{Monotonic, mutant};
-use kelp_state::{EntryBuilder, LogIndex, NodeId, Term};
+use kelp_state::{LogIndex, NodeId, Term};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardToLeader};
-use openraft::impls::ProgressResponder;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -38,7 +33,7 @@ use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
 use crate::base::task;
-use crate::base::type_config::{EntryBytes, LogId, Vote, node_of};
+use crate::base::type_config::{LogId, Vote, node_of};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
@@ -231,7 +226,6 @@ impl ReadIndex {
                     .await
             }
             Verdict::Replaced => Err(ReadError::NoLeader { leader: None }),
-            Verdict::Outdated => self.commit_entry().await,
             Verdict::Open => Err(ReadError::NoQuorum),
         }
     }
@@ -261,9 +255,6 @@ impl ReadIndex {
                     Ok(None) | Err(_) => break,
                 }
             }
-            if tally.has_outdated() {
-                return Verdict::Outdated;
-            }
             tokio::time::sleep_until(again).await;
             if again == until {
                 return Verdict::Open;
@@ -286,7 +277,6 @@ impl ReadIndex {
             .call(voter, PeerClass::Control, kind, request, deadline);
         async move {
             let answer = match call.await {
-                Err(CallError::Bus(BusError::Outdated)) => Some(Answer::Outdated),
                 Err(_) => None,
                 Ok(body) => match ConfirmReply::decode(body) {
                     Ok(reply) => (reply.round == round).then(|| Answer::of(reply.confirms)),
@@ -297,34 +287,6 @@ impl ReadIndex {
                 },
             };
             (voter, answer)
-        }
-    }
-
-    /// Commits an entry without commands, which a majority accepts from this leader only if it has not
-    /// accepted another one.
-    async fn commit_entry(&self) -> RoundResult {
-        let entry = EntryBuilder::new().finish(self.time.now());
-        let (responder, outcome) = ProgressResponder::complete_only();
-        let queued = self
-            .raft
-            .client_write_ff(EntryBytes(entry), Some(responder));
-        queued.await.map_err(|_| ReadError::Stopped)?;
-        // The entry must become durable on a majority.
-        let deadline = self.links.timing.election_max.saturating_mul(2);
-        let Ok(outcome) = tokio::time::timeout(deadline, outcome).await else {
-            return Err(ReadError::NoQuorum);
-        };
-        match outcome.map_err(|_| ReadError::Stopped)? {
-            Ok(response) => {
-                let (term, index) = (response.data.term, response.data.index);
-                self.point_when_known(term, index).await
-            }
-            Err(ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id, .. })) => {
-                Err(ReadError::NoLeader {
-                    leader: leader_id.map(node_of),
-                })
-            }
-            Err(_) => Err(ReadError::NoQuorum),
         }
     }
 

@@ -33,6 +33,19 @@ impl Raft {
         self.inner.progress.borrow().features
     }
 
+    /// Whether the state has reached [`RaftOptions::serves_from`](crate::RaftOptions::serves_from).
+    /// Until then no read gets a view. It never becomes false again.
+    pub fn serves(&self) -> bool {
+        self.features() >= self.inner.serves_from
+    }
+
+    /// Waits until the replica serves. Returns false if it has stopped before.
+    pub async fn wait_until_serving(&self) -> bool {
+        let mut progress = self.inner.progress.clone();
+        let raised = progress.wait_for(|progress| progress.features >= self.inner.serves_from);
+        raised.await.is_ok()
+    }
+
     /// Waits up to `deadline` for a feature version, and returns whether it came.
     pub async fn wait_for_features(&self, version: u32, deadline: Duration) -> bool {
         let mut progress = self.inner.progress.clone();

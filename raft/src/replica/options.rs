@@ -58,6 +58,8 @@ pub struct RaftOptions {
     pub append_entries_max: NonZeroU64,
     /// The feature versions that this binary supports.
     pub features: KnownFeatures,
+    /// Reads wait until the state has this feature version; see [`Raft::serves`](crate::Raft::serves).
+    pub serves_from: u32,
     /// Bytes of snapshots that this node sends per second, to all receivers together; usually
     /// [`SNAPSHOT_BYTES_PER_SECOND`](crate::SNAPSHOT_BYTES_PER_SECOND).
     pub snapshot_bytes_per_second: u64,

@@ -136,7 +136,6 @@ impl Raft {
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
             failover: Failover::new(&raft, hold, &links, &contact, &store, &clock),
-            known: options.features,
         });
         let status_changes = watch_status(&raft);
         let retention = Retention {
@@ -171,6 +170,7 @@ impl Raft {
             ending,
             time,
             known: options.features,
+            serves_from: options.serves_from,
             wrote_in,
             reads_waited: AtomicU64::new(0),
             changing_members: tokio::sync::Mutex::new(()),

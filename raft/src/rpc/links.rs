@@ -13,7 +13,7 @@ use crate::base::codec::Codec;
 use crate::base::ticks::Ticks;
 use crate::base::timing::Timing;
 use crate::base::type_config::{TypeConfig, raft_node};
-use crate::rpc::bus::{BusError, PeerBus, PeerClass, SendPermit};
+use crate::rpc::bus::{BusError, PeerBus, PeerClass};
 use crate::rpc::member_clocks::MemberClocks;
 use crate::rpc::message::{PeerReply, RaftKind};
 
@@ -41,8 +41,7 @@ pub(crate) enum CallError {
 }
 
 impl Links {
-    /// Enqueues `request` immediately and resolves to the reply body. Newer kinds are sent only to
-    /// peers that support them.
+    /// Enqueues `request` immediately and resolves to the reply body.
     pub(crate) fn call(
         &self,
         peer: NodeId,
@@ -51,10 +50,7 @@ impl Links {
         request: Bytes,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        let permit = SendPermit::for_features(kind.features_min());
-        let reply = self
-            .bus
-            .call_permitted(peer, class, request, deadline, permit);
+        let reply = self.bus.call(peer, class, request, deadline);
         let clocks = Arc::clone(&self.clocks);
         Box::pin(async move {
             let reply = PeerReply::decode(reply.await?)

@@ -11,7 +11,7 @@ mod snapshot;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
-use kelp_state::{CLOCK_FEATURES, CONFIRM_LEADER, GroupId, NodeId};
+use kelp_state::{GroupId, NodeId};
 
 use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::task::copy_step;
@@ -68,15 +68,6 @@ impl RaftKind {
             10 => Self::Clock,
             _ => return None,
         })
-    }
-
-    /// The feature version that added this kind; 0 if every binary supports it.
-    pub(crate) fn features_min(self) -> u32 {
-        match self {
-            Self::Confirm => CONFIRM_LEADER,
-            Self::Clock => CLOCK_FEATURES,
-            _ => 0,
-        }
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct ClusterOptions {
     pub(crate) fixed: FixedOptions,
     pub(crate) retention: LogRetention,
     pub(crate) database: DatabaseOptions,
-    /// The feature versions that each node supports initially.
+    /// The feature versions that each node supports.
     pub(crate) features: KnownFeatures,
 }
 
@@ -76,8 +76,6 @@ pub(crate) struct Cluster {
     /// The disks of nodes that are down.
     disks: BTreeMap<NodeId, MemFs>,
     options: ClusterOptions,
-    /// Per-node overrides of the supported feature versions.
-    installed: BTreeMap<NodeId, KnownFeatures>,
     start: Instant,
     /// By how much the wall clocks of machines are wrong.
     skews: BTreeMap<NodeId, i64>,
@@ -124,7 +122,6 @@ impl Cluster {
             reboots: BTreeMap::new(),
             rng: SeededRng::new(options.seed),
             options,
-            installed: BTreeMap::new(),
             pumps,
             batch: 1,
             installs: Arc::default(),
@@ -228,7 +225,7 @@ impl Cluster {
         });
         let options = RaftOptions {
             retention: self.options.retention,
-            features: *self.installed.get(&node).unwrap_or(&self.options.features),
+            features: self.options.features,
             ..raft_options(node.get(), 7)
         };
         let parts = RaftParts {
@@ -253,12 +250,6 @@ impl Cluster {
             database,
         };
         self.nodes.insert(node, running);
-    }
-
-    /// Restarts a node with other supported feature versions.
-    pub(crate) async fn install(&mut self, node: NodeId, features: KnownFeatures) {
-        self.installed.insert(node, features);
-        self.power_cycle(node).await;
     }
 
     /// Simulates a power loss: some or all unsynced writes are lost.

@@ -23,6 +23,7 @@ pub(crate) fn raft_options(node: u16, cluster: u8) -> RaftOptions {
         append_entries_max: APPEND_ENTRIES_MAX,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         features: KNOWN_FEATURES,
+        serves_from: KNOWN_FEATURES.oldest,
     }
 }
 

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::base::lock::Lock;
-use crate::rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
+use crate::rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler};
 use crate::rpc::message::RaftKind;
 
 /// What happens to a message.
@@ -251,23 +251,6 @@ impl PeerBus for LocalBus {
             }
         }
         .boxed()
-    }
-
-    fn call_permitted(
-        &self,
-        peer: NodeId,
-        class: PeerClass,
-        request: Bytes,
-        deadline: Duration,
-        permit: SendPermit,
-    ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        // Without a handler, the call itself fails as unreachable.
-        let handler = self.network.handler(peer);
-        let features = handler.map_or(u32::MAX, |(_, handler)| handler.features());
-        match permit.claim_on(features) {
-            Ok(()) => self.call(peer, class, request, deadline),
-            Err(error) => std::future::ready(Err(error)).boxed(),
-        }
     }
 }
 

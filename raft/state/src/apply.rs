@@ -130,7 +130,11 @@ impl EntryApplier {
             applied: state.applied_record()?,
             chain: state.chain_hash()?,
             limits: state.limits()?,
-            rules: state.rules()?,
+            rules: if mutant!("replay_by_newest_rules") && state.applied()?.is_some() {
+                Rules::NEWEST
+            } else {
+                state.rules()?
+            },
             revision_base: state
                 .meta(MetaKey::RevisionBase, |value| decode_revision_base(value))?
                 .unwrap_or_default(),

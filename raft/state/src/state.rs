@@ -45,8 +45,9 @@ pub(crate) use meta::{
     encode_features, encode_machine,
 };
 pub use progress::NodeProgress;
+pub use record::INDEXED_HEAD_BYTES;
 pub use record::Record;
-pub(crate) use record::{Form, INDEXED_HEAD_BYTES, RECORD_HEAD_BYTES, put_record_head};
+pub(crate) use record::{Form, RECORD_HEAD_BYTES, put_record_head};
 #[cfg(test)]
 pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;

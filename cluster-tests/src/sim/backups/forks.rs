@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use kelp_raft::{ENTRY_REVISIONS, Until};
-use kelp_state::{ClusterId, EPOCH_FEATURES, NodeId, Revision};
+use kelp_state::{ClusterId, NodeId, Revision};
 
 use super::driver::Driver;
 use super::offline::{self, RESTORED_CLUSTER};
@@ -21,7 +21,6 @@ use crate::sim::setup::Knobs;
 pub(super) fn rollback(driver: &mut Driver) -> Result<(), Failure> {
     let snapshot_of = |node: &NodeId| (*node, driver.site.cluster.disk(*node).snapshot());
     let snapshots: Vec<_> = driver.site.nodes.iter().map(snapshot_of).collect();
-    let has_epochs = driver.site.features() >= EPOCH_FEATURES;
     driver.pass_within(0, 50)?;
     let mixes = driver.rng.chance(300) && take(driver, None)?.is_ok();
     driver.site.kill(Death::Power);
@@ -34,7 +33,7 @@ pub(super) fn rollback(driver: &mut Driver) -> Result<(), Failure> {
     if mixes && plain.is_ok() {
         return mix_archives(driver, end);
     }
-    continue_after_fork(driver, end, has_epochs)
+    continue_after_fork(driver, end)
 }
 
 /// The cluster starts again on empty disks, with its old node ids or with others.
@@ -49,17 +48,14 @@ pub(super) fn wipe(driver: &mut Driver) -> Result<(), Failure> {
         first_node,
         ..knobs
     });
-    continue_after_fork(driver, end, true)
+    continue_after_fork(driver, end)
 }
 
 /// Two nodes are lost. The survivor has all writes, or was cut off for a while.
 pub(super) fn recovery(driver: &mut Driver) -> Result<(), Failure> {
     let leader =
         driver.wait(|driver| driver.site.cluster.leader().ok_or("no leader".to_owned()))?;
-    let (lags, has_epochs) = (
-        driver.rng.chance(600),
-        driver.site.features() >= EPOCH_FEATURES,
-    );
+    let lags = driver.rng.chance(600);
     let survivor = if lags {
         driver.site.cluster.others(leader)[0]
     } else {
@@ -80,7 +76,7 @@ pub(super) fn recovery(driver: &mut Driver) -> Result<(), Failure> {
     offline::install(&files, driver.site.cluster.disk(survivor));
     driver.site.nodes = vec![survivor];
     if !is_complete {
-        return continue_after_fork(driver, Revision::ABSENT, has_epochs);
+        return continue_after_fork(driver, Revision::ABSENT);
     }
     // The archive lacks its last few seconds, and the revisions skip.
     driver.record.is_disturbed = true;
@@ -88,12 +84,9 @@ pub(super) fn recovery(driver: &mut Driver) -> Result<(), Failure> {
     driver.expect_health()
 }
 
-/// The old history has reached `end`. A cluster that `can_tell` keeps all that the target has of it.
-fn continue_after_fork(driver: &mut Driver, end: Revision, can_tell: bool) -> Result<(), Failure> {
+/// The old history has reached `end`. The cluster keeps all that the target has of it.
+fn continue_after_fork(driver: &mut Driver, end: Revision) -> Result<(), Failure> {
     driver.record.is_disturbed = true;
-    if !can_tell {
-        driver.record.restored.clear();
-    }
     if driver.rng.chance(600) {
         driver.site.start(false);
         pass_revision(driver, end)?;

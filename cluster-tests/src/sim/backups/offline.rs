@@ -14,7 +14,7 @@ use kelp_seams::{
     ThreadExecutor, WallMillis,
 };
 use kelp_server::node::GROUP;
-use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_server::replica::restored;
 use kelp_state::{ClusterId, GroupId, Member, NodeId, StateReader, StateView};
 use kelp_storage::seams::Vfs;
@@ -190,6 +190,6 @@ fn open(seams: Seams) -> Database {
         scrub_interval: None,
         ..DatabaseOptions::default()
     };
-    let database = Database::open(Path::new(DIRECTORY), readable_by_all(&options), seams);
+    let database = Database::open(Path::new(DIRECTORY), options, seams);
     database.expect("the disk does not fail")
 }

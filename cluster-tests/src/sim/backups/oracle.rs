@@ -235,22 +235,24 @@ impl Driver {
         let writes = writes_of(&raft.state().view());
         for _ in 0..RELATED_COUNT.min(self.samples.len()) {
             let sample = self.rng.pick(&self.samples);
-            let relation = raft.relate(cluster.setup().knobs.cluster, &sample.position);
-            let relation = relation.map_err(|error| Failure::Demand(error.to_string()))?;
             let is_past = writes.get(&sample.write.0) == Some(&sample.write.1);
-            // The first writes of a cluster can come before it has a directory or an epoch.
-            let has_evidence = sample.position.epoch.is_some() || sample.write.0.get() > 40 << 16;
-            let is_right = match relation {
-                Relation::Past => is_past,
-                Relation::Other(_) => !(is_past && has_evidence),
-                Relation::Likely | Relation::Ahead(_) => true,
-            };
-            demand(is_right, || {
-                format!(
-                    "{:?} is called {relation:?}; is it the past: {is_past}",
-                    sample.position
-                )
-            })?;
+            // A backup of 0.3.0 says nothing about epochs.
+            let mut without_epoch = sample.position.clone();
+            (without_epoch.epoch, without_epoch.applied) = (None, None);
+            for position in [&sample.position, &without_epoch] {
+                let relation = raft.relate(cluster.setup().knobs.cluster, position);
+                let relation = relation.map_err(|error| Failure::Demand(error.to_string()))?;
+                // The first writes of a cluster can come before it has a directory or an epoch.
+                let has_evidence = position.epoch.is_some() || sample.write.0.get() > 40 << 16;
+                let is_right = match relation {
+                    Relation::Past => is_past,
+                    Relation::Other(_) => !(is_past && has_evidence),
+                    Relation::Likely | Relation::Ahead(_) => true,
+                };
+                demand(is_right, || {
+                    format!("{position:?} is called {relation:?}; is it the past: {is_past}")
+                })?;
+            }
         }
         Ok(())
     }

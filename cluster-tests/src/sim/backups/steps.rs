@@ -11,7 +11,6 @@ use kelp_raft::SyncMode;
 use kelp_seams::Clock;
 use kelp_server::ports::services::backup::{TakeError, Wanted, add_generation};
 use kelp_server::replica::features::KNOWN_FEATURES;
-use kelp_state::EPOCH_FEATURES;
 use kelp_storage::Seams;
 use kelp_storage::testing::MemFs;
 use kelp_workloads::{RedisConnection, Target};
@@ -353,7 +352,7 @@ fn upgrade(driver: &mut Driver) -> Result<(), Failure> {
         driver.pass_within(8, 10)?;
     }
     driver.until("the upgrade does not finish", |driver| {
-        driver.site.features() >= EPOCH_FEATURES
+        driver.site.features() == KNOWN_FEATURES.newest
     })?;
     driver.expect_health()
 }

@@ -201,6 +201,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "applied never below what was flushed; a node that cannot start",
     },
     Mutant {
+        name: "replay_by_newest_rules",
+        place: "raft/state/src/apply.rs",
+        bug: "A node that starts executes the rest of its log by the newest rules. Other replicas \
+              have executed those entries by the rules of their time.",
+        needs: Scenario("conversion-to-pages"),
+        finder: "the chain hashes of the replicas",
+    },
+    Mutant {
         name: "raise_without_all",
         place: "node/server/src/replica/features/raise.rs",
         bug: "A leader takes a member that does not answer for one that knows all. It comes back \

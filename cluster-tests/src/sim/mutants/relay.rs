@@ -48,13 +48,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "a subscriber has each message or is closed",
     },
     Mutant {
-        name: "number_below_version",
-        place: "node/server/src/ports/relay/inbound.rs",
-        bug: "A shard takes numbers below their feature version.",
-        needs: Shards(Relay),
-        finder: "the log of a child whose upgrade is held",
-    },
-    Mutant {
         name: "pop_without_new_number",
         place: "node/server/src/ports/redis_port/blocking/permits.rs",
         bug: "A serving node pops for a waiter without asking its relaying node.",

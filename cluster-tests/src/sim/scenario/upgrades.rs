@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use kelp_redis::layout::{owner_of, record_key};
-use kelp_redis::{Store, inspect_collections};
-use kelp_server::replica::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
-use kelp_state::{KnownFeatures, NodeId, PAGES_FEATURES};
+use kelp_server::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
+use kelp_state::{KnownFeatures, NodeId};
 
 use super::asking::Reads;
-use super::{Scenario, demand, leader, reach};
+use super::{Scenario, demand};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
@@ -22,7 +19,6 @@ pub(super) const ROLLING: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.features = OLD;
-        // Its writes are refused until the last node is upgraded.
         plan.add_redis_workload();
         // Without network faults, only a node can break a connection.
         plan.profile = NetProfile::CALM;
@@ -30,23 +26,11 @@ pub(super) const ROLLING: Scenario = Scenario {
     script: rolling,
 };
 
-/// Collections in rows are converted to pages while clients write them and leaders die.
-pub(super) const CONVERSION: Scenario = Scenario {
-    name: "conversion-to-pages",
-    about: "a conversion of collections that a power cut or a new leader interrupts loses no member",
-    prepare: |plan| {
-        plan.knobs.nodes = 3;
-        plan.knobs.features = KnownFeatures {
-            newest: PAGES_FEATURES - 1,
-            ..KNOWN_FEATURES
-        };
-        plan.workloads.push("redis-pages".to_owned());
-    },
-    script: conversion,
+/// What the last release supports.
+const OLD: KnownFeatures = KnownFeatures {
+    newest: SERVING_FEATURES,
+    ..KNOWN_FEATURES
 };
-
-/// Time limit for the workload to fill its collections, and for a leader to log a step.
-const STEP_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Long enough for the other nodes to raise the feature version by mistake.
 const AWAY: Duration = Duration::from_secs(3);
@@ -85,44 +69,6 @@ fn rolling(world: &mut World) -> Result<(), Failure> {
     world.demand_progress(&rest, OUTAGE_MAX)?;
     install(world, back, KNOWN_FEATURES);
     world.settle()
-}
-
-fn conversion(world: &mut World) -> Result<(), Failure> {
-    let all = world.cluster.ids();
-    reach(world, STEP_TIME_MAX, "six collections in rows", |world| {
-        unconverted(world).is_some_and(|records| records.len() == 6)
-    })?;
-    for node in &all {
-        install(world, *node, KNOWN_FEATURES);
-        world.demand_progress(&all, OUTAGE_MAX)?;
-    }
-    // The first record is of a collection that no client writes, so it changes only with a step.
-    let first = |world: &World| unconverted(world).map(|records| records.first().cloned());
-    while let Some(Some(record)) = world.pass_until_some(OUTAGE_MAX, first)? {
-        let has_moved =
-            |world: &World| first(world).is_some_and(|now| now.as_ref() != Some(&record));
-        demand(world.pass_until(STEP_TIME_MAX, has_moved)?, || {
-            format!("the leader logs no step of a conversion in {STEP_TIME_MAX:?}")
-        })?;
-        let node = leader(world)?;
-        world.cluster.kill(node, Death::Power);
-        world.pass(AWAY)?;
-        world.cluster.start(node);
-    }
-    world.settle()?;
-    must_use(world, KNOWN_FEATURES.newest)
-}
-
-/// The records of the collections that are not yet in pages, as the leader has them.
-fn unconverted(world: &World) -> Option<Vec<Bytes>> {
-    let records = |store: &dyn Store| {
-        let prefixes = inspect_collections(store, Bytes::new(), 0, usize::MAX)?.unconverted;
-        let owners = prefixes.iter().filter_map(|prefix| owner_of(prefix));
-        let records = owners.map(|(database, key, _)| store.get(&record_key(database, &key)));
-        records.filter_map(Result::transpose).collect()
-    };
-    let node = world.cluster.node(world.cluster.leader()?);
-    node.observe(|inside| inside.raft.state().view().redis(0).ok()?.read(records).ok())?
 }
 
 /// Reads through each node and asserts that no unsupported message closes a connection.
@@ -165,7 +111,7 @@ fn used(world: &World) -> Vec<u32> {
     used.collect()
 }
 
-fn must_use(world: &World, version: u32) -> Result<(), Failure> {
+pub(super) fn must_use(world: &World, version: u32) -> Result<(), Failure> {
     let used = used(world);
     demand(used.iter().all(|used| *used == version), || {
         format!("feature versions {used:?} are used where it should be {version}")

@@ -23,14 +23,12 @@ pub(super) struct Load {
 }
 
 impl Sharded {
-    /// Starts workers and subscribers on all present nodes. Below the feature version of the relay,
-    /// messages may be lost, and so may the job of each pop without a reply.
+    /// Starts workers and subscribers on all present nodes.
     pub(super) fn start_loads(&mut self) {
         // Most splits move the upper half.
         let tags = &self.board.tags;
         let tag = self.rng.pick(&tags[tags.len() / 2..]).clone();
-        let subscribers = (!self.is_upgrade_held).then_some("redis-pubsub");
-        for name in subscribers.into_iter().chain([JOBS]) {
+        for name in ["redis-pubsub", JOBS] {
             let workload = kelp_workloads::named(name).expect("it is a workload");
             self.start_load(workload, &tag, self.world.cluster.ids());
         }
@@ -109,7 +107,7 @@ impl Sharded {
             target: Target {
                 prefix,
                 redis_database: 0,
-                reports_down: !self.is_upgrade_held,
+                reports_down: true,
                 ..workload::target(None)
             },
             clock: Arc::new(cluster.clock().clone()),

@@ -55,9 +55,7 @@ pub(super) fn all(run: &mut Sharded) -> Result<(), Failure> {
     prepare(run)?;
     grow(run, 2)?;
     run.settle()?;
-    let was_held = run.is_upgrade_held;
-    if was_held {
-        hops::hop_to_older_shard(run)?;
+    if run.is_upgrade_held {
         run.finish_upgrade()?;
     }
     let mut scripts = SCRIPTS;
@@ -67,11 +65,8 @@ pub(super) fn all(run: &mut Sharded) -> Result<(), Failure> {
         let route = Route::draw(run).expect("both halves have tags");
         play(run, &route, script)?;
     }
-    if !was_held {
-        run.settle()?;
-        hops::cancel_in_suspension(run)?;
-    }
-    Ok(())
+    run.settle()?;
+    hops::cancel_in_suspension(run)
 }
 
 /// Plays one script in a cluster at rest, unless its elections are too slow for the promises.
@@ -209,7 +204,7 @@ fn send(run: &Sharded, node: NodeId, lines: Vec<String>) -> Receiver<Vec<Answer>
         .spawn_client(async move { router.pipeline(node, &lines).await })
 }
 
-fn call(run: &mut Sharded, node: NodeId, line: String) -> Result<Answer, Failure> {
+pub(super) fn call(run: &mut Sharded, node: NodeId, line: String) -> Result<Answer, Failure> {
     Ok(run
         .receive("a command", &send(run, node, vec![line]))?
         .remove(0))

@@ -47,7 +47,6 @@ fn use_relay(run: &mut Sharded) -> Result<(), Failure> {
     if run.is_upgrade_held {
         run.faults.strike_soon(run.world.cluster.now(), SECOND / 10);
         run.finish_upgrade()?;
-        run.start_loads();
     } else if run.rng.chance(200) {
         run.start_large_jobs(&run.rng.pick(&run.board.tags).clone());
     }

@@ -33,7 +33,7 @@ pub(super) struct Sharded {
     pub(super) loads: Vec<Load>,
     /// The result of the client with pipelines, while it runs.
     pub(super) pipelines: Option<Receiver<Result<(), String>>>,
-    /// Whether a shard may be below the feature version of the relay.
+    /// Whether a shard may be at the feature version of the last release.
     pub(super) is_upgrade_held: bool,
 }
 

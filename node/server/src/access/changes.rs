@@ -7,14 +7,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_admin::logs::AUDIT_TARGET;
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use kelp_seams::ColdSort;
 use kelp_state::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
 use kelp_state::shard::{FIRST_SHARD, SharedTable};
-use kelp_state::{
-    ACCESS_FEATURES, Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus,
-};
+use kelp_state::{Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::audit::without_keys;
@@ -27,8 +24,12 @@ use crate::replica::shard::{ShardError, ShardReport, TableChange};
 /// The time for a change, with its retries: that of a request without a deadline.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How long a change waits for the feature version. A new cluster raises it within milliseconds.
+/// How long a change waits for the feature version. The leader polls the members each second.
 const FEATURES_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// What waits for a feature version, as an error names it.
+const CERTIFICATE_REMOVALS: &str = "removals of a user's certificate from an open cluster";
+const NEW_RULES: &str = "selectors, glob patterns of keys and rules with a first argument";
 
 /// The pause before the option `auth` tries again.
 const ENABLE_PAUSE: Duration = Duration::from_millis(100);
@@ -135,20 +136,20 @@ impl Access {
     ) -> Result<Arc<AccessTable>, AccessError> {
         let until = Instant::now() + CHANGE_TIME_MAX;
         let late = || AccessError::Unavailable("other changes took too long; try again".into());
-        self.wait_for_features(ACCESS_FEATURES).await?;
         let _turn = timeout_at(until, self.changing.lock())
             .await
             .map_err(|_| late())?;
         while Instant::now() < until {
             let table = self.authorize(actor, check).await?;
             let change = derive(&table)?;
-            match change.needed_features() {
-                version @ MIGRATION_FEATURES.. => self.wait_for_features_of_all(version).await?,
-                version => self.wait_for_features(version).await?,
+            if change.needed_features() >= MIGRATION_FEATURES {
+                self.wait_for_features(MIGRATION_FEATURES, NEW_RULES)
+                    .await?;
             }
             if table.is_legacy_on() && !table.certificates_lost_by(&change).is_empty() {
                 // Below it, shard 0 would make a removed certificate `legacy`.
-                self.wait_for_features_of_all(EXACT_FEATURES).await?;
+                self.wait_for_features(EXACT_FEATURES, CERTIFICATE_REMOVALS)
+                    .await?;
             }
             let now = self.parts.replica.raft.now();
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
@@ -192,23 +193,13 @@ impl Access {
         Err(late())
     }
 
-    /// Checks a right and writes an audit record, before something that is no log command. During an
-    /// upgrade there are no users yet, and only this node's log has the record.
+    /// Checks a right and writes an audit record, before something that is no log command.
     pub(crate) async fn record(
         &self,
         actor: Actor,
         check: RightsCheck<'_>,
         description: &str,
     ) -> Result<(), AccessError> {
-        // The table and the version of a member that has not caught up say nothing about the cluster.
-        if self.parts.replica.raft.features() < ACCESS_FEATURES {
-            self.authorize(actor, check).await?;
-        }
-        if self.parts.replica.raft.features() < ACCESS_FEATURES {
-            let source = source_text(actor.address);
-            tracing::info!(target: AUDIT_TARGET, source, command = description, "audit record");
-            return Ok(());
-        }
         let nothing = |_: &AccessTable| Ok(AccessChange::Nothing);
         match self.change_as(actor, check, description, &nothing).await {
             Err(AccessError::Unknown) => Err(AccessError::Unavailable(
@@ -228,20 +219,13 @@ impl Access {
         self.queue_record(actor, description, AccessChange::NoteDeletion);
     }
 
-    /// An id for the audit records of one flush in several shards; `None` if some may not know those.
-    pub(crate) fn new_flush_id(&self) -> Option<u64> {
-        self.has_flush_ids().then(|| self.parts.rng.next_u64())
-    }
-
-    pub(crate) fn has_flush_ids(&self) -> bool {
-        self.parts.replica.raft.features() >= kelp_state::EPOCH_FEATURES
+    /// An id for the audit records of one flush in several shards.
+    pub(crate) fn new_flush_id(&self) -> u64 {
+        self.parts.rng.next_u64()
     }
 
     fn queue_record(&self, actor: Actor, description: &str, kind: AccessChange) {
         let replica = &self.parts.replica;
-        if replica.raft.features() < ACCESS_FEATURES {
-            return;
-        }
         let command = command(actor, None, description, kind);
         let until = replica.clock.monotonic() + CHANGE_TIME_MAX;
         let queued = replica.queue_as(actor.credential, &command, until, false);
@@ -366,9 +350,9 @@ impl Access {
         bytes
     }
 
-    /// Like `wait_for_features`, also for shard 0, which is raised after all others.
-    async fn wait_for_features_of_all(&self, version: u32) -> Result<(), AccessError> {
-        self.wait_for_features(version).await?;
+    /// Waits until this shard has a feature version, and shard 0, which is raised after all others.
+    async fn wait_for_features(&self, version: u32, subject: &str) -> Result<(), AccessError> {
+        self.wait_for_own_features(version, subject).await?;
         let (replica, shard) = (&self.parts.replica, FIRST_SHARD);
         let has_version = &|report: &ShardReport| report.features >= version;
         if replica.raft.group() == shard || replica.shards.find(shard, has_version).await.is_some()
@@ -376,13 +360,12 @@ impl Access {
             return Ok(());
         }
         Err(AccessError::Unavailable(format!(
-            "{} need feature version {version}, and no node of shard 0 reports it",
-            subject_of(version)
+            "{subject} need feature version {version}, and no node of shard 0 reports it"
         )))
     }
 
     /// Fails with the members that keep the cluster below a feature version.
-    pub(crate) async fn wait_for_features(&self, version: u32) -> Result<(), AccessError> {
+    async fn wait_for_own_features(&self, version: u32, subject: &str) -> Result<(), AccessError> {
         let replica = &self.parts.replica;
         if replica
             .raft
@@ -397,7 +380,6 @@ impl Access {
                 "this node has not reached feature version {version} yet; try again"
             )));
         }
-        let subject = subject_of(version);
         Err(AccessError::Unavailable(format!(
             "{subject} need feature version {version}, which starts once all members are upgraded \
              and reachable: {}",
@@ -429,19 +411,6 @@ pub(crate) async fn enable_if_required(access: Arc<Access>) {
             tracing::debug!(?error, "authentication is not turned on yet");
             sleep(ENABLE_PAUSE).await;
         }
-    }
-}
-
-/// What waits for a feature version, as an error names it.
-fn subject_of(version: u32) -> &'static str {
-    match version {
-        ACCESS_FEATURES => "users and revocations",
-        EXACT_FEATURES => "removals of a user's certificate from an open cluster",
-        MIGRATION_FEATURES => "selectors, glob patterns of keys and rules with a first argument",
-        kelp_state::SLOT_RULE_FEATURES | kelp_state::SHARD_FEATURES => {
-            "the commands of `kelp shard`"
-        }
-        _ => "rules that limit channels or databases",
     }
 }
 

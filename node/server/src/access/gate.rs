@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{MissingRight, Rights};
-use kelp_state::ACCESS_FEATURES;
 use kelp_state::access::{Credential, SerialId, User, UserId};
 
 use super::certificate_users::credential_of;
@@ -70,8 +69,6 @@ pub struct AccessGate {
     is_ended: bool,
     /// Whether changes of the table are put off; see [`AccessGate::hold_default`].
     is_held: bool,
-    /// Whether the feature version allows credentials in commands.
-    has_features: bool,
     /// Whether a login, or the lack of one, has been counted.
     is_noted: bool,
     /// Whether the node had not confirmed its table at the last request.
@@ -93,7 +90,6 @@ impl AccessGate {
             user: None,
             is_ended: false,
             is_held: false,
-            has_features: false,
             is_noted: false,
             is_starting: !access.has_confirmed(),
             lookup: None,
@@ -147,13 +143,7 @@ impl AccessGate {
 
     /// The credential to attach to the connection's commands.
     #[inline]
-    pub(crate) fn log_credential(&mut self) -> Credential {
-        if !self.has_features && self.credential != Credential::Anonymous {
-            self.has_features = self.access.parts.replica.raft.features() >= ACCESS_FEATURES;
-            if !self.has_features {
-                return Credential::Anonymous;
-            }
-        }
+    pub(crate) fn log_credential(&self) -> Credential {
         self.credential
     }
 

@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kelp_raft::{BusError, PeerBus, PeerClass, SendPermit};
+use kelp_raft::{PeerBus, PeerClass};
 use kelp_state::access::{Credential, User};
-use kelp_state::{ACCESS_FEATURES, GroupId, NodeId};
+use kelp_state::{GroupId, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
@@ -141,17 +141,10 @@ impl Access {
         time_max: Duration,
     ) -> Option<Reply> {
         let request = message::encode_request(group, credential);
-        let (links, permit) = (&self.parts.links, SendPermit::for_features(ACCESS_FEATURES));
-        let reply = links.call_permitted(peer, PeerClass::Forward, request, time_max, permit);
-        match reply.await {
-            Ok(reply) => Reply::decode(reply),
-            // A cluster with such a member has no users.
-            Err(BusError::Outdated) => Some(Reply {
-                revision: 0,
-                is_open: true,
-                user: None,
-            }),
-            Err(_) => None,
-        }
+        let reply = self
+            .parts
+            .links
+            .call(peer, PeerClass::Forward, request, time_max);
+        Reply::decode(reply.await.ok()?)
     }
 }

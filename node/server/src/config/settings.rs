@@ -205,7 +205,7 @@ impl NodeSettings {
         let sync = values.parse("sync", str::parse::<SyncMode>);
         let workers = values.workers();
         let (auth, max_clients) = (values.switch("auth"), values.max_clients());
-        let features = features::read(values, auth == Some(true));
+        let features = features::read(values);
         let holds_upgrade = values.switch("hold-upgrade");
         let http_names = http_names::read(values);
         let (redis, backups) = (redis_ports::read(values), backups::read(values));

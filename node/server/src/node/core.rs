@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 use kelp_client::{Listener, Transport};
 use kelp_raft::PeerHandler;
 use kelp_seams::mutant;
-use kelp_state::{Boot, LogIndex, NodeId, StateReader};
+use kelp_state::{Boot, INDEXED_HEAD_BYTES, LogIndex, NodeId, StateReader};
 use kelp_storage::raft::Reserve;
 use kelp_storage::{Database, Seams};
 use tokio::sync::watch;
@@ -43,7 +43,7 @@ use crate::replica::backups::{BackupTask, Backups};
 use crate::replica::certificates::Certificates;
 use crate::replica::counts;
 use crate::replica::discovery::{Refusal, SearchParts, search};
-use crate::replica::features::{UpgradeHold, readable_by_all};
+use crate::replica::features::UpgradeHold;
 use crate::replica::integrity::Comparison;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
@@ -60,7 +60,6 @@ pub(super) struct Core {
     pub(super) addresses: NodeAddresses,
     pub(super) database: Database,
     boot: Boot,
-    transport: Arc<dyn Transport>,
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
     pub(super) replica: Arc<Replica>,
@@ -170,7 +169,6 @@ impl Core {
         Ok(Self {
             addresses,
             boot,
-            transport,
             database,
             links,
             heartbeats,
@@ -259,24 +257,35 @@ impl Core {
         let announcement = announce::run(replica(), node, self.database.id());
         let notices = holds::notice::run(replica(), Arc::new(self.links.clone()));
         vec![
-            self.vitals.spawn("announcement", announcement),
-            self.vitals
-                .spawn("clock notes", clock_notes::run(replica())),
+            self.spawn_writer("announcement", announcement),
+            self.spawn_writer("clock notes", clock_notes::run(replica())),
             self.vitals
                 .spawn("sender", sender::run(replica(), bus, gate)),
-            self.vitals
-                .spawn("sweeper", sweep::run(replica(), executor)),
-            self.vitals
-                .spawn("epochs", epochs::run(replica(), Arc::clone(&seams.rng))),
-            self.vitals.spawn("eviction", eviction),
+            self.spawn_writer("sweeper", sweep::run(replica(), executor)),
+            self.spawn_writer("epochs", epochs::run(replica(), Arc::clone(&seams.rng))),
+            self.spawn_writer("eviction", eviction),
             self.vitals.spawn("holds", notices),
-            self.vitals.spawn("reclaim", reclaim),
-            self.vitals.spawn("counts", counts),
-            self.vitals.spawn("subscriber counts", subscribers),
+            self.spawn_writer("reclaim", reclaim),
+            self.spawn_writer("counts", counts),
+            self.spawn_writer("subscriber counts", subscribers),
             self.vitals.spawn("apply lag", apply_lag::follow(replica())),
             self.vitals
                 .spawn("shards", Arc::clone(&self.replica.shards).run()),
         ]
+    }
+
+    /// Runs a task that decides by the state what to propose, once the node serves.
+    pub(super) fn spawn_writer(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        let (raft, task) = (self.replica.raft.clone(), task::boxed(task));
+        self.vitals.spawn(name, async move {
+            if raft.wait_until_serving().await {
+                task.await;
+            }
+        })
     }
 
     /// The backups that the cluster takes itself.
@@ -301,7 +310,7 @@ impl Core {
     ) -> Node {
         let stopping = Arc::new(AtomicBool::new(false));
         let backups = self.backup_task(&options, &seams);
-        writers.push(self.vitals.spawn("backups", backups.clone().run()));
+        writers.push(self.spawn_writer("backups", backups.clone().run()));
         let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &observer, &mut writers);
@@ -411,10 +420,11 @@ fn open_database(
     let identity = seams.vfs.exists(&options.directory.join(IDENTITY_FILE));
     let database = Database::open_with_table_memory(
         &options.directory,
-        readable_by_all(&options.database),
+        options.database.clone(),
         seams.clone(),
         table_memory_bytes,
     )?;
+    database.index_value_heads(INDEXED_HEAD_BYTES);
     Ok((database, matches!(identity, Ok(false))))
 }
 

@@ -10,8 +10,7 @@ use kelp_state::{Boot, ClusterId, DatabaseId, NodeId};
 /// MiB) or a WAL-sized batch of entries (16 MiB); one more MiB covers envelopes.
 pub(crate) const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
 
-/// The same limit for requests. Only those with a command of feature version 12 need it, so an older
-/// peer gets none.
+/// The same limit for requests. Only those with a large command need it.
 pub(super) const LARGE_FRAME_BYTES_MAX: usize = kelp_state::LARGE_COMMAND_BYTES_MAX + 1024 * 1024;
 
 /// Largest handshake frame (hello, welcome or refusal), with space for future fields.

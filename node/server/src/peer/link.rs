@@ -29,6 +29,7 @@ use kelp_state::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout_at};
 
+use super::FEATURES_MIN;
 use super::book::PeerRecord;
 use super::context::LinkContext;
 use super::dial::{Dial, PeerStream, TOO_LONG};
@@ -287,6 +288,13 @@ impl Link {
                     // Send the reason, because the peer may never dial this node.
                     pipe.refuse(&refusal).await?;
                     return Err(io::Error::other(refusal));
+                }
+                // For Raft this is a partition, which is safe.
+                if welcome.features < FEATURES_MIN {
+                    return Err(io::Error::other(format!(
+                        "it offers no feature version from {FEATURES_MIN} on: upgrade it, or \
+                         remove its feature_version_max"
+                    )));
                 }
                 Ok(welcome.features)
             }

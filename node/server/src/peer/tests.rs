@@ -239,7 +239,7 @@ where
 }
 
 /// The feature version of every [`Scripted`].
-const FEATURES: u32 = 4;
+const FEATURES: u32 = super::FEATURES_MIN;
 
 /// Answers "echo.." with itself, "stuck" never, and "break" with an error; remembers what it saw.
 #[derive(Default)]

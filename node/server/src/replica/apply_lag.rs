@@ -41,6 +41,8 @@ const COMMITS_MAX: usize = 50;
 pub(crate) enum Behind {
     /// It has just found a leader. This usually ends within milliseconds.
     Joining,
+    /// Its state is below the feature version from which nodes serve.
+    OldFeatures,
     Snapshot,
     Slow,
     Stuck,
@@ -50,6 +52,7 @@ impl fmt::Display for Behind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::Joining => "has not yet applied what a leader has committed",
+            Self::OldFeatures => "serves nothing until its leader has raised the feature version",
             Self::Snapshot => "answers no reads until it has copied a snapshot",
             Self::Slow => "applies committed entries too late to answer reads",
             Self::Stuck => "has stopped applying committed entries, and answers no reads",
@@ -68,7 +71,8 @@ impl Replica {
             applied: status.applied,
             awaits_snapshot: self.raft.awaits_snapshot(),
         };
-        lock(&self.apply_lag).observe(self.clock.monotonic(), sample)
+        let behind = lock(&self.apply_lag).observe(self.clock.monotonic(), sample);
+        behind.or_else(|| (!self.raft.serves()).then_some(Behind::OldFeatures))
     }
 
     /// Whether committed entries have waited for seconds, and none was applied.
@@ -83,7 +87,7 @@ pub(crate) async fn follow(replica: Arc<Replica>) {
     loop {
         replica.raft.ticks().next(INTERVAL).await;
         let behind = replica.behind();
-        if behind == logged || behind == Some(Behind::Joining) {
+        if behind == logged || matches!(behind, Some(Behind::Joining | Behind::OldFeatures)) {
             continue;
         }
         logged = behind;

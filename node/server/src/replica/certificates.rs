@@ -16,7 +16,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kelp_admin::certs::pem;
 use kelp_raft::{PeerBus, PeerClass, Raft};
-use kelp_state::{ACCESS_FEATURES, GroupId, NodeId};
+use kelp_state::{GroupId, NodeId};
 use kelp_storage::Seams;
 use rustls::pki_types::CertificateDer;
 use tokio::time::{Instant, sleep};
@@ -96,10 +96,6 @@ impl Certificates {
     ) -> Result<String, String> {
         if node == self.raft.status().node {
             return self.execute(node, request).await;
-        }
-        // An older node would close the link that carries its votes.
-        if self.raft.features() < ACCESS_FEATURES {
-            return Err("not all members run a version that manages certificates".to_owned());
         }
         let time_max = match request {
             Request::Renew => RENEWAL_TIME_MAX,

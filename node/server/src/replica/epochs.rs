@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kelp_raft::Role;
 use kelp_seams::Rng;
-use kelp_state::{EPOCH_FEATURES, Operation, Term};
+use kelp_state::{Operation, Term};
 use tokio::time::sleep;
 
 use super::Replica;
@@ -19,13 +19,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Runs until the node stops.
 pub(crate) async fn run(replica: Arc<Replica>, rng: Arc<dyn Rng>) {
-    while !replica
-        .raft
-        .wait_for_features(EPOCH_FEATURES, Duration::from_hours(1))
-        .await
-    {
-        sleep(RETRY_PAUSE).await;
-    }
     let (mut changes, mut begun) = (replica.leadership.changes(), None);
     loop {
         let term = term_as_leader(&replica);
@@ -41,11 +34,8 @@ pub(crate) async fn run(replica: Arc<Replica>, rng: Arc<dyn Rng>) {
     }
 }
 
-/// Returns whether a new epoch has begun, or the feature version has none.
+/// Returns whether a new epoch has begun.
 pub(super) async fn begin(replica: &Replica, rng: &dyn Rng) -> bool {
-    if replica.raft.features() < EPOCH_FEATURES {
-        return true;
-    }
     let random = (u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())).to_be_bytes();
     let outcome = replica
         .execute(&Operation::BeginEpoch { random }, DEADLINE)

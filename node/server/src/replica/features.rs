@@ -1,15 +1,18 @@
-//! Rolling upgrades: a new feature is used once every member supports it.
+//! The feature version of the cluster: from which one a node serves, and how it rises.
 //!
-//! The leader queries the members and raises the cluster's feature version, through the log, to the
-//! highest common one. An older binary then refuses to run. The versions are listed in `kelp_raft`
-//! (`raft/state/src/features.rs`).
+//! Apply executes the entries of every version, but a node serves only from [`SERVING_FEATURES`]. Below
+//! it, reads get no view, the sender keeps all writes, and the leader raises the version at once
+//! (docs/adr/0104). So no other code of the server needs to know an earlier version.
+//!
+//! A later version is used once every member supports it. The leader queries the members and raises
+//! the version, through the log, to the highest common one. An older binary then refuses to run.
 
+mod first_raise;
 mod hold;
 mod message;
 mod raise;
 
-use kelp_state::{KnownFeatures, MIGRATION_FEATURES, sstable_format};
-use kelp_storage::DatabaseOptions;
+use kelp_state::{KnownFeatures, MIGRATION_FEATURES};
 
 pub(crate) use hold::{UpgradeHold, supported_by_all};
 pub(crate) use message::{BESIDE_HOLD, FEATURES, encode_reply};
@@ -21,22 +24,8 @@ pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     newest: MIGRATION_FEATURES,
 };
 
-/// `options` with formats that every binary reads, until the cluster's feature version is known.
-pub fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
-    DatabaseOptions {
-        sstable_format: sstable_format(KNOWN_FEATURES.oldest),
-        ..options.clone()
-    }
-}
-
-/// The feature versions of the first release, from which upgrades are tested.
-pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
-    oldest: 1,
-    newest: 3,
-};
-
-/// The lowest feature version at which a node serves, and that its peers must support: that of 0.4.0.
-pub const SERVING_FEATURES: u32 = 21;
+/// The lowest feature version at which a node serves. Every peer supports it.
+pub const SERVING_FEATURES: u32 = crate::peer::FEATURES_MIN;
 
 #[cfg(test)]
 mod tests;

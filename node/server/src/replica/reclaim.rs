@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::own::once;
-use kelp_redis::{OWN_COMMANDS_FEATURES, PAGES_FEATURES, Reply};
 use kelp_seams::Executor;
 
 use super::disk_space::DiskSpace;
@@ -96,7 +96,7 @@ async fn walk(replica: &Replica, executor: &dyn Executor, disk: &DiskSpace) {
 }
 
 async fn forget_old_replies(replica: &Replica, executor: &dyn Executor) {
-    if !replica.leads() || replica.raft.features() < OWN_COMMANDS_FEATURES {
+    if !replica.leads() {
         return;
     }
     let view = replica.raft.state().view();
@@ -136,7 +136,6 @@ async fn maintain(replica: &Replica, mut prefixes: &[Bytes], disk: Option<&DiskS
     let mut has_stepped = false;
     while !prefixes.is_empty()
         && replica.leads()
-        && replica.raft.features() >= PAGES_FEATURES
         && disk.is_none_or(|disk| disk.refusal().is_none())
         && let Some(Reply::Integer(finished)) =
             maintenance::propose(replica, command("kelp.maintain", prefixes)).await

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use kelp_admin::lock::lock;
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, PeerRequest, Raft, SendPermit};
 use kelp_seams::mutant;
-use kelp_state::{EPOCH_FEATURES, GroupId, NodeId};
+use kelp_state::{GroupId, NodeId};
 use kelp_storage::Seams;
 use kelp_storage::seams::Vfs;
 use tokio::sync::watch;
@@ -238,7 +238,7 @@ impl RestoreCheck {
         };
         let (request, permit) = (
             ENVELOPE.request(self.raft.group(), self.body()),
-            SendPermit::for_features(EPOCH_FEATURES),
+            SendPermit::default(),
         );
         let reply = links
             .call_permitted(

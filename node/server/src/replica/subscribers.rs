@@ -5,7 +5,7 @@
 //! supervise: compares the state's directory with this node and, on the leader, with the members
 //! ```
 //!
-//! Invariant: from feature version 9 on, the log has each subscription that was acknowledged, until
+//! Invariant: the log has each subscription that was acknowledged, until
 //! it ends. A node that finds its counts removed closes its subscribers.
 //! Transcript: `subscriber_counts`.
 //! Test: `a_node_whose_counts_were_removed_closes_its_subscribers_and_counts_new_ones`.
@@ -19,7 +19,7 @@ use kelp_raft::PeerBus;
 use kelp_redis::Reply;
 use kelp_redis::subscribers::{Listed, Tally, Topic, Update};
 use kelp_seams::Executor;
-use kelp_state::{NodeId, RELEASE_0_3_FEATURES};
+use kelp_state::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
@@ -74,7 +74,7 @@ impl SubscriberCounts {
         self.has_work.notify_one();
     }
 
-    /// Ready when the log has all changes up to this call. That needs feature version 9.
+    /// Ready when the log has all changes up to this call.
     pub(crate) fn logged(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
         let (counts, needed) = (Arc::clone(self), lock(&self.state).tally.change_count());
         async move {
@@ -87,13 +87,6 @@ impl SubscriberCounts {
 
 /// Runs until the node stops. `close_subscribers` is called when the leader has removed the counts.
 pub(crate) async fn run(parts: SubscriberParts, close_subscribers: impl Fn() + Sync) {
-    let raft = &parts.replica.raft;
-    while !raft
-        .wait_for_features(RELEASE_0_3_FEATURES, Duration::from_hours(1))
-        .await
-    {
-        sleep(RETRY_PAUSE).await;
-    }
     tokio::join!(parts.report(&close_subscribers), parts.supervise());
 }
 

@@ -52,6 +52,7 @@ pub(crate) async fn start_raft(
         append_entries_max: APPEND_ENTRIES_MAX,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         features: KNOWN_FEATURES,
+        serves_from: KNOWN_FEATURES.oldest,
     };
     let parts = RaftParts {
         database: database.clone(),

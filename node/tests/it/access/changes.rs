@@ -2,8 +2,6 @@
 
 use bytes::Bytes;
 use kelp_server::ports::services::administration::{AuditEntry, UserInfo};
-use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
-use kelp_state::{EXACT_FEATURES, KnownFeatures};
 use kelp_wire::{Scan, ScanBound, Watch};
 
 use super::*;
@@ -185,13 +183,13 @@ async fn the_switch_is_refused_while_it_would_lock_its_caller_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn users_wait_for_the_upgrade_and_the_refusal_names_the_old_member() {
-    let options = ClusterOptions::with(|options| options.features = Some(FIRST_RELEASE_FEATURES));
+async fn a_new_rule_waits_for_the_upgrade_and_the_refusal_names_the_old_member() {
+    let options = ClusterOptions::with(|options| options.is_last_release = true);
     let mut cluster = TestCluster::start_with(3, options);
     cluster.kill(2);
     cluster.wait_for_leader();
     let open = accepted(&cluster, 0, &As::Nobody).await;
-    let (status, text) = ask(&open, &set_user("app", "on", false)).await;
+    let (status, text) = ask(&open, &set_user("app", "on (+get ~a)", false)).await;
     assert!(
         status == Status::Unavailable && text.contains("node 3 (n3)"),
         "{text}"
@@ -202,10 +200,7 @@ async fn users_wait_for_the_upgrade_and_the_refusal_names_the_old_member() {
 async fn an_open_cluster_keeps_a_certificate_with_its_user_until_it_can_remember_the_removal() {
     let mut cluster = TestCluster::configured(1, |options| {
         options.logins = true;
-        options.features = Some(KnownFeatures {
-            newest: EXACT_FEATURES - 1,
-            ..FIRST_RELEASE_FEATURES
-        });
+        options.is_last_release = true;
     });
     let admin = accepted(&cluster, 0, &certificate("admin")).await;
     change(&admin, "app", "on cert=app").await;
@@ -216,7 +211,7 @@ async fn an_open_cluster_keeps_a_certificate_with_its_user_until_it_can_remember
         "{text}"
     );
     cluster.stop(0);
-    cluster.options.features = None;
+    cluster.options.is_last_release = false;
     cluster.start_node(0);
     cluster.wait_for_leader();
     execute(

@@ -2,12 +2,11 @@
 
 use bytes::BytesMut;
 use kelp_client::Transport as _;
-use kelp_server::replica::features::FIRST_RELEASE_FEATURES;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 
-/// Opens a port that answers as release 0.1.0 does: it passes all bytes to the node at `target`,
+/// Opens a port that answers as a release without the request does: it passes all bytes to the node at `target`,
 /// but misspells the field `access`, which the node then does not know either.
 async fn older_port(target: String) -> String {
     let listener = TokioTransport.listen(([127, 0, 0, 1], 0).into()).await;
@@ -36,10 +35,9 @@ async fn older_port(target: String) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
-    let mut cluster =
-        TestCluster::configured(3, |options| options.features = Some(FIRST_RELEASE_FEATURES));
+    let mut cluster = TestCluster::configured(3, |options| options.is_last_release = true);
     cluster.stop(2);
-    cluster.options.features = None;
+    cluster.options.is_last_release = false;
     cluster.start_node(2);
     cluster.wait_for_leader();
     let port = |at: usize| &cluster.nodes[at].member.client;
@@ -57,5 +55,5 @@ async fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
         check(command, older, older);
     }
     let members = ["node 1 (n1) runs an older", "node 2 (n2) runs an older"];
-    check("user add app --role read", [older[0], port(2)], members);
+    check("user add app --rules ~a?b", [older[0], port(2)], members);
 }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use kelp_raft::SNAPSHOT_BYTES_PER_SECOND;
 use kelp_server::node::{NodeLimits, TelemetryMode, database_options};
+use kelp_server::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
+use kelp_state::KnownFeatures;
 use kelp_storage::DatabaseOptions;
 
 /// Per-test overrides.
@@ -35,8 +37,8 @@ pub(crate) struct ClusterOptions {
     /// The nodes up to this id have a port for Redis Sentinel clients.
     pub(crate) sentinel_port_count: u16,
     pub(crate) resp_outage: kelp_server::node::RespOutage,
-    /// Overrides the feature versions that the nodes support.
-    pub(crate) features: Option<kelp_state::KnownFeatures>,
+    /// Whether the nodes support only the feature versions of the last release.
+    pub(crate) is_last_release: bool,
     /// A snapshot is sent so slowly that its receiver never catches up.
     pub(crate) stalls_snapshots: bool,
     /// Overrides the 10 s in which a client must complete a frame or a login.
@@ -44,6 +46,14 @@ pub(crate) struct ClusterOptions {
 }
 
 impl ClusterOptions {
+    pub(super) fn features(&self) -> KnownFeatures {
+        let mut features = KNOWN_FEATURES;
+        if self.is_last_release {
+            features.newest = SERVING_FEATURES;
+        }
+        features
+    }
+
     /// The defaults, with a change.
     pub(crate) fn with(change: impl FnOnce(&mut Self)) -> Self {
         let mut options = Self::default();

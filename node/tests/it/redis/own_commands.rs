@@ -89,8 +89,6 @@ fn changes_continue_on_any_node() {
 #[test]
 fn a_restart_keeps_the_changes_that_follow_a_large_flush() {
     let (mut cluster, mut wire) = alone();
-    // It waits until a new cluster has raised its feature version.
-    wire.until("CONFIG SET maxmemory 0", "OK");
     let before = words(&mut wire, "KELP.CHANGES p/").swap_remove(0);
     let numbers: Vec<_> = (0..4_000).map(|number| number.to_string()).collect();
     wire.check(&format!("MSET {}; FLUSHDB", numbers.join(" ")), "OK; OK");

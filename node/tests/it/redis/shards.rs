@@ -7,7 +7,6 @@ mod relay;
 use kelp_client::Status;
 use kelp_server::node::RespOutage;
 use kelp_server::ports::services::administration::{AccessRequest, SplitRequest};
-use kelp_state::{KnownFeatures, SLOT_RULE_FEATURES};
 
 use super::*;
 use crate::cluster::{assert_has, assert_refused, long_timeout};
@@ -183,18 +182,4 @@ fn a_split_onto_a_disk_that_is_too_small_is_aborted_with_the_cause() {
     let cause = "the disk of node 2 is too small";
     wait_until(|| kelp.succeeds("shard list").contains(cause));
     plain.check("SET a 1; KEYS *", "OK; [a]");
-}
-
-#[test]
-fn a_split_is_refused_while_a_member_is_too_old() {
-    let (cluster, _) = alone_with(ClusterOptions::with(|options| {
-        options.features = Some(KnownFeatures {
-            oldest: 1,
-            newest: SLOT_RULE_FEATURES,
-        });
-    }));
-    let kelp = cluster.kelp();
-    kelp.with_long_timeout().succeeds("shard enable");
-    let split = "shard split 0 127.0.0.1:4801";
-    kelp.check(split, 3, "feature version 16");
 }

@@ -178,16 +178,3 @@ fn a_check_refuses_nothing_and_counts_each_violation_of_all_nodes_once() {
     kelp.check("redis SCAN 0", 2, "`kelp scan --limit 10`");
     kelp.check("shard check 33d", 2, "32 days");
 }
-
-#[test]
-fn a_cluster_with_an_older_member_is_refused_with_its_name() {
-    let mut cluster = TestCluster::start_with(3, release_0_2());
-    cluster.options.features = None;
-    cluster.restart(0);
-    let kelp = cluster
-        .kelp()
-        .with_endpoints(&cluster.nodes[0].member.client);
-    drop(wires(&cluster));
-    kelp.check("shard enable", 3, "node 2 (n2) runs an older program");
-    cluster.wire(0).check("MSET a 1 b 2", "OK");
-}

@@ -10,8 +10,8 @@ use kelp_state::NodeId;
 use super::counted_clock::CountedClock;
 use crate::base::codec::Codec;
 use crate::base::lock::Lock;
-use crate::rpc::bus::{BusError, PeerClass};
-use crate::rpc::links::{CallError, Links};
+use crate::rpc::bus::PeerClass;
+use crate::rpc::links::Links;
 use crate::rpc::message::{self, ClockReply, RaftKind};
 
 /// Finds a voter that knows the time, or shows that a majority does not.
@@ -63,19 +63,15 @@ impl VoterPoll {
         self.lacking.lock().extend(lacking);
     }
 
-    /// No reply if the voter cannot be reached. An older binary counts as not knowing the time.
+    /// No reply if the voter cannot be reached.
     async fn ask_voter(&self, voter: NodeId) -> Option<ClockReply> {
         let (kind, deadline) = (RaftKind::Clock, self.links.election_deadline());
         let request = message::request_header(kind as u8, self.links.group, 0).freeze();
         let call = self
             .links
             .call(voter, PeerClass::Control, kind, request, deadline);
-        match call.await {
-            Err(CallError::Bus(BusError::Outdated)) => Some(ClockReply(None)),
-            Err(_) => None,
-            Ok(body) => ClockReply::decode(body)
-                .inspect_err(|error| tracing::warn!(peer = %voter, %error, "malformed clock reply"))
-                .ok(),
-        }
+        ClockReply::decode(call.await.ok()?)
+            .inspect_err(|error| tracing::warn!(peer = %voter, %error, "malformed clock reply"))
+            .ok()
     }
 }

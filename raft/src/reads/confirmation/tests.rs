@@ -57,17 +57,3 @@ fn both_sets_of_voters_count_while_they_change() {
     let replaced = [(1, Confirms), (2, Confirms), (4, Refuses), (5, Refuses)];
     assert_eq!(verdict(&joint, &replaced), Verdict::Replaced);
 }
-
-#[test]
-fn outdated_voters_neither_confirm_nor_refuse() {
-    use Answer::{Confirms, Outdated, Refuses};
-    let three = [nodes(&[1, 2, 3])];
-    let one = [(1, Confirms), (2, Outdated)];
-    assert_eq!(verdict(&three, &one), Verdict::Open);
-    let enough = [(1, Confirms), (2, Outdated), (3, Confirms)];
-    assert_eq!(verdict(&three, &enough), Verdict::Leads);
-    let few = [(1, Confirms), (2, Outdated), (3, Outdated)];
-    assert_eq!(verdict(&three, &few), Verdict::Outdated);
-    let refused = [(1, Refuses), (2, Outdated), (3, Refuses)];
-    assert_eq!(verdict(&three, &refused), Verdict::Replaced);
-}

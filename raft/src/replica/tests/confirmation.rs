@@ -3,17 +3,10 @@
 use std::sync::atomic::AtomicBool;
 
 use futures_util::future::join_all;
-use kelp_state::testing::KNOWN_FEATURES;
 
 use super::*;
 
 const DEADLINE: Duration = Duration::from_secs(1);
-
-/// A binary that predates leader confirmation.
-const OLDER: KnownFeatures = KnownFeatures {
-    oldest: 1,
-    newest: 3,
-};
 
 /// A linearizable read of "key" on `node`; `None` if it fails.
 async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
@@ -121,39 +114,4 @@ async fn reads_on_the_leader_share_one_request_per_voter() {
     let count = questions();
     // The first read may have begun a round of its own.
     assert!([2, 4].contains(&count), "{count} questions");
-}
-
-#[tokio::test(start_paused = true)]
-async fn reads_commit_an_entry_until_a_majority_supports_confirmation() {
-    let mut cluster = Cluster::start(ClusterOptions {
-        features: OLDER,
-        ..ClusterOptions::new(3)
-    })
-    .await;
-    cluster.put("key", "value").await;
-    for upgraded in 0..=3_u16 {
-        if upgraded > 0 {
-            cluster.install(NodeId::new(upgraded), KNOWN_FEATURES).await;
-            cluster.settle().await;
-        }
-        let leader = cluster.leader().await;
-        let questions = count_confirm_requests(&cluster);
-        let before = cluster.status(leader).last_log.unwrap().get();
-        let raft = cluster.raft(leader);
-        let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
-        assert!(reads.iter().all(Result::is_ok), "{upgraded}: {reads:?}");
-        for node in cluster.live() {
-            let found = read(&cluster, node).await;
-            assert_eq!(found.unwrap(), "value", "on node {node}");
-        }
-        let entries = cluster.status(leader).last_log.unwrap().get() - before;
-        let asked = questions();
-        // The leader itself need not be asked.
-        let knowing = (1..=upgraded).filter(|node| *node != leader.get()).count();
-        let is_expected = match knowing {
-            0 => (1..=5).contains(&entries) && asked == 0,
-            _ => entries == 0 && asked > 0,
-        };
-        assert!(is_expected, "{entries} entries, {asked} questions");
-    }
 }

@@ -1,7 +1,7 @@
 //! TTL accuracy across wall clock changes, leader changes and restarts.
 
 use kelp_state::testing::id;
-use kelp_state::{CLOCK_FEATURES, DATES, Deadline, Expiry, KnownFeatures};
+use kelp_state::{Deadline, Expiry};
 
 use super::*;
 use crate::base::timing::Timing;
@@ -57,14 +57,11 @@ struct Fixture {
 
 impl Fixture {
     async fn new(node_count: u16) -> Self {
-        Self::with_features(node_count, CLOCK_FEATURES).await
-    }
-
-    async fn with_features(node_count: u16, newest: u32) -> Self {
         let mut options = ClusterOptions::new(node_count);
-        options.features = KnownFeatures { oldest: 1, newest };
+        let version = 21;
+        options.features.newest = version;
         let mut cluster = Cluster::start(options).await;
-        let raise = cluster.sub_batch(&[Operation::RaiseFeatures { version: DATES }]);
+        let raise = cluster.sub_batch(&[Operation::RaiseFeatures { version }]);
         cluster.submit(&raise).await;
         let mut fixture = Self {
             cluster,
@@ -295,8 +292,8 @@ async fn a_follower_repeats_a_sync_that_has_failed() {
 
 #[tokio::test(start_paused = true)]
 async fn wall_clocks_bridge_a_start_of_all_machines() {
-    for (node_count, features) in [(1, CLOCK_FEATURES), (3, CLOCK_FEATURES), (3, DATES)] {
-        let mut fixture = Fixture::with_features(node_count, features).await;
+    for node_count in [1, 3] {
+        let mut fixture = Fixture::new(node_count).await;
         let set_right = [SetAll(0), AllMachinesStart];
         fixture.check(&[SetAll(180 * SECOND)], &set_right).await;
         fixture.check(&[SetAll(-2 * DAY)], &set_right).await;

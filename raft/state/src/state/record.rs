@@ -11,7 +11,7 @@ use crate::model::{Deadline, DecodeError, ReplicatedTime, Revision, SliceReader,
 pub(crate) const RECORD_HEAD_BYTES: usize = 1 + 1 + 8 + 8;
 
 /// The same length, for the engine to repeat in the indexes of its tables.
-pub(crate) const INDEXED_HEAD_BYTES: u8 = 18;
+pub const INDEXED_HEAD_BYTES: u8 = 18;
 const _: () = assert!(INDEXED_HEAD_BYTES as usize == RECORD_HEAD_BYTES);
 
 /// Set in the flags when the deadline is a date.

@@ -41,7 +41,7 @@ impl PeerHandler for Echo {
     }
 
     fn features(&self) -> u32 {
-        1
+        kelp_server::replica::features::SERVING_FEATURES
     }
 }
 

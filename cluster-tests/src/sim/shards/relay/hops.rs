@@ -5,7 +5,7 @@ use kelp_state::NodeId;
 use super::super::router::{Answer, Unserved};
 use super::super::scripts::{SECOND, await_suspension};
 use super::super::sharded::Sharded;
-use super::{Route, call, count_logged, cut, leader, send, shown};
+use super::{Route, call, cut, leader, send, shown};
 use crate::sim::scenario::demand;
 use crate::sim::{Cut, Failure};
 
@@ -40,35 +40,6 @@ pub(super) fn cancel_in_suspension(run: &mut Sharded) -> Result<(), Failure> {
         check_once(run, paused, &key, &answer)?;
     }
     Ok(())
-}
-
-/// A node that has missed a split writes through the parent, which alone has finished the upgrade.
-/// No number may reach the child, whose nodes can still return to a program that does not know it.
-pub(super) fn hop_to_older_shard(run: &mut Sharded) -> Result<(), Failure> {
-    let route = Route::to_child(run);
-    let (node, key) = (followers(run, &route)?[0], route.new_key(run));
-    run.split(route.shard, None)?;
-    await_suspension(run, route.shard)?;
-    cut(run, &route.relaying, &[node], Cut::Silent);
-    run.await_decisions()?;
-    run.finish_upgrade_of(route.shard)?;
-    run.pass(SECOND / 4)?;
-    let child = *run.shards().last().expect("there are shards");
-    let first = run.world.committed_in(child).end();
-    let sent = send(run, node, vec![format!("INCR {key}")]);
-    run.pass(SECOND / 2)?;
-    run.world.cluster.network().heal_all();
-    let answer = run.receive("an increment", &sent)?.remove(0);
-    demand(answer.is_ok(), || {
-        format!("a write for an older shard gets {answer:?}")
-    })?;
-    check_once(run, node, &key, &answer)?;
-    let is_numbered = count_logged(run, child, first, &|command| {
-        command.head.identity.is_some()
-    }) > 0;
-    demand(!is_numbered, || {
-        format!("shard {child} logs a numbered write below its feature version")
-    })
 }
 
 /// The relaying nodes that the split does not need.

@@ -11,7 +11,7 @@ use kelp_server::node::GROUP;
 use kelp_server::ports::services::administration::NodeStanding;
 use kelp_server::process::set_aside::SetAside;
 use kelp_server::process::{IDENTITY_FILE, removal, seams};
-use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_state::{Boot, DatabaseId, NodeId, Position, Term};
 use kelp_storage::raft::Renewal;
 use kelp_storage::seams::RealFs;
@@ -82,7 +82,7 @@ pub(super) fn kept(directory: &Path, id: [u8; 16]) -> Option<SetAside> {
 
 /// The end of what the node of a directory knew to be committed.
 pub(super) fn position(directory: &Path) -> Result<Position, Failure> {
-    let options = readable_by_all(&DatabaseOptions::default());
+    let options = DatabaseOptions::default();
     let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
     let position = committed_position(&database, GROUP, KNOWN_FEATURES);
@@ -132,7 +132,7 @@ pub(super) fn recreate(directory: &Path, identity: Identity) -> Result<(), Failu
         directory.join(UNFINISHED),
         seams(Arc::new(SystemClock::new()))?,
     );
-    let options = readable_by_all(&DatabaseOptions::default());
+    let options = DatabaseOptions::default();
     let made = Renewal::recreate(
         &unfinished,
         options,

@@ -10,7 +10,6 @@ use kelp_raft::{RecoverError, Survivor};
 use kelp_seams::{Clock, SystemClock, WallMillis};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, origin, seams};
-use kelp_server::replica::features::readable_by_all;
 use kelp_storage::seams::{RealFs, Vfs};
 use kelp_storage::{Database, DatabaseOptions, OpenError};
 
@@ -23,7 +22,7 @@ pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> 
     }
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let now = clock.wall();
-    let options = readable_by_all(&DatabaseOptions::default());
+    let options = DatabaseOptions::default();
     let database = Database::open(directory, options, seams(clock)?);
     let database = database.map_err(|error| {
         let failure = Failure::caused(Exit::Refused, &error);

@@ -10,7 +10,7 @@ use kelp_raft::{NewCluster, Restoration, RestoreAs, RestoreError, Until};
 use kelp_seams::SystemClock;
 use kelp_server::node::GROUP;
 use kelp_server::process::seams;
-use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_server::replica::features::KNOWN_FEATURES;
 use kelp_state::{ClusterId, GroupId, Member, NodeId, Revision};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions};
 
@@ -115,7 +115,7 @@ impl Origin {
 }
 
 pub(crate) fn open(directory: &Path) -> Result<Database, Failure> {
-    let options = readable_by_all(&DatabaseOptions::default());
+    let options = DatabaseOptions::default();
     let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
     database.map_err(|error| Failure::caused(Exit::Refused, &error))
 }

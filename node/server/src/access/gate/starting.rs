@@ -51,9 +51,7 @@ impl AccessGate {
             return Some(self.start_lookup(has_leader));
         };
         let is_allowed = match result {
-            // A newer table has users, so the cluster has their feature version.
             LookupResult::Newer(user) => {
-                self.has_features = true;
                 user.as_ref()
                     .is_some_and(|user| check(&user.rights).is_ok())
                     && checked != RightsCheck::FinalWithLeader

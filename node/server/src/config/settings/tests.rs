@@ -32,19 +32,17 @@ fn defaults_are_loopback_and_the_documented_ports() {
 }
 
 #[test]
-fn the_feature_version_can_be_limited_to_one_that_was_released() {
+fn the_feature_version_can_be_limited_to_one_at_which_nodes_serve() {
     let newest = |given: &[_]| with_base(given).unwrap().features.newest;
     let known = crate::replica::features::KNOWN_FEATURES.newest;
     assert_eq!(newest(&[]), known);
-    assert_eq!(newest(&[("feature-version-max", "3")]), 3);
-    for text in ["2", "1000", "old"] {
+    assert_eq!(newest(&[("feature-version-max", "21")]), 21);
+    for text in ["20", "1000", "old"] {
         let problem = format!(
-            "feature-version-max: '{text}' is neither newest nor a number from 3 to {known}"
+            "feature-version-max: '{text}' is neither newest nor a number from 21 to {known}"
         );
         check_problem(&[("feature-version-max", text)], &problem);
     }
-    let without_users = [("feature-version-max", "7"), ("auth", "true")];
-    check_problem(&without_users, "feature-version-max: auth needs at least 8");
 }
 
 #[test]

@@ -58,7 +58,6 @@ impl Core {
             address: self.addresses.http,
             names,
             rng: Arc::clone(&seams.rng),
-            transport: Arc::clone(&self.transport),
             heartbeats: Arc::clone(&self.heartbeats),
             history,
         }

@@ -27,9 +27,13 @@ pub(crate) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
         scrub.scrub_bytes_per_second,
     );
     let bus = Arc::new(core.links.clone());
-    let raising = raise(replica(), core.database.clone(), bus);
+    let (raising, gate) = (raise(replica(), bus), Arc::clone(&core.gate));
+    let raising = async move {
+        gate.opened().await;
+        raising.await;
+    };
     [
-        core.vitals.spawn("hash pass", passes),
+        core.spawn_writer("hash pass", passes),
         core.vitals.spawn("feature version", raising),
     ]
 }

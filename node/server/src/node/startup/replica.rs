@@ -115,5 +115,6 @@ fn raft_options(options: &NodeOptions, plan: &MemoryPlan) -> RaftOptions {
         append_entries_max: options.entries.per_append_max,
         snapshot_bytes_per_second: options.snapshot_bytes_per_second,
         features: options.features,
+        serves_from: options.serves_from,
     }
 }

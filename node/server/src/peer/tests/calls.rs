@@ -172,8 +172,8 @@ fn short_silence(setup: &mut Setup) {
     setup.limits.silence = Duration::from_millis(30);
 }
 
-#[tokio::test]
-async fn dialler_gives_up_on_a_silent_peer() {
+/// Calls a peer that names `features` in its welcome, and then stays silent.
+async fn call_silent_peer(features: u32) -> Result<Bytes, BusError> {
     let listener = TokioTransport.listen("127.0.0.1:0".parse().unwrap()).await;
     let listener = listener.unwrap();
     let links = links_with(2, short_silence);
@@ -190,7 +190,7 @@ async fn dialler_gives_up_on_a_silent_peer() {
             node: node_id(1),
             boot: Boot::new(1),
             directory: directory(1),
-            features: 0,
+            features,
         }
         .encode(&mut welcome);
         pipe.write_frame(FrameKind::Welcome, &welcome.freeze())
@@ -199,8 +199,20 @@ async fn dialler_gives_up_on_a_silent_peer() {
         pipe.lift_limit();
         while pipe.read_frame().await.is_ok() {}
     };
-    let (lost, ()) = tokio::join!(call(&links, 1, "echo"), mute);
-    match lost {
+    tokio::join!(call(&links, 1, "echo"), mute).0
+}
+
+#[tokio::test]
+async fn nothing_is_sent_to_a_peer_below_the_version_from_which_nodes_serve() {
+    match call_silent_peer(FEATURES - 1).await {
+        Err(BusError::Unreachable(reason)) if reason.contains("upgrade it") => {}
+        other => panic!("expected an unreachable peer, got {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn dialler_gives_up_on_a_silent_peer() {
+    match call_silent_peer(FEATURES).await {
         Err(BusError::Lost(reason)) if reason.contains("silent") => {}
         other => panic!("expected a lost call, got {other:?}"),
     }

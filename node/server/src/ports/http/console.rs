@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
-use kelp_client::Transport;
 use kelp_seams::Rng;
 
 use super::Client;
@@ -32,7 +31,6 @@ pub struct ConsoleParts {
     /// Further hosts that clients reach the port by.
     pub names: Vec<String>,
     pub rng: Arc<dyn Rng>,
-    pub transport: Arc<dyn Transport>,
     pub heartbeats: Arc<Heartbeats>,
     pub history: Arc<History>,
 }

@@ -118,7 +118,7 @@ fn audit_planned(
     if !matches!(plan.place, Place::Queued) {
         let description = log_deletion(login, command, key_count, connection.database);
         // Each shard writes its own record of a flush.
-        if !(plan.locality == Locality::Spread && is_flush(command) && access.has_flush_ids()) {
+        if !(plan.locality == Locality::Spread && is_flush(command)) {
             access.note_deletion(login.gate.actor(), &description);
         }
     }

@@ -239,12 +239,11 @@ impl Relayed {
         let end = self.failing_since.unwrap_or_else(Instant::now) + retry_time(&self.context);
         let exchange = self.exchange.as_mut().expect("it has connected");
         exchange.set_movable(true);
-        if self.calls.iter().any(|own| own.nature.wants_numbers())
-            && exchange
-                .takes_numbers()
+        if self.calls.iter().any(|own| own.nature.wants_numbers()) {
+            exchange
+                .wait_for_node()
                 .await
-                .map_err(|broken| broken.text)?
-        {
+                .map_err(|broken| broken.text)?;
             let (port, relay) = (&self.context.port, &self.context.services.relay);
             self.lease = Some(Lease::of(port, relay, shard, end).await?);
         }

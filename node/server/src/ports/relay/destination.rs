@@ -21,13 +21,6 @@ pub(super) struct Destination {
     pub(super) needs_redis: bool,
 }
 
-/// A node that leads, or reaches its leader.
-#[derive(Clone, Copy)]
-pub(super) struct ReadyNode {
-    pub(super) node: NodeId,
-    pub(super) takes_numbers: bool,
-}
-
 /// Why there is none.
 pub(super) struct NoNode {
     pub(super) cause: String,
@@ -49,7 +42,7 @@ impl Destination {
     }
 
     /// The first node that answers and is ready. Once one has answered, the others have `patience`.
-    pub(super) async fn choose(&self, patience: Duration) -> Result<ReadyNode, NoNode> {
+    pub(super) async fn choose(&self, patience: Duration) -> Result<NodeId, NoNode> {
         let mut probes = FuturesUnordered::new();
         for node in self.nodes() {
             probes.push(async move { (node, self.probe(node, SHORT_TIME_MAX).await) });
@@ -63,8 +56,8 @@ impl Destination {
         let (mut time_max, mut lacks_only_redis) = (SHORT_TIME_MAX, false);
         while let Ok(Some((node, answer))) = timeout(time_max, probes.next()).await {
             cause = match answer {
-                Some((Readiness::Ready, ready)) => return Ok(ready),
-                Some((Readiness::NoRedisPort, _)) => {
+                Some(Readiness::Ready) => return Ok(node),
+                Some(Readiness::NoRedisPort) => {
                     lacks_only_redis = true;
                     format!("node {node} has no Redis port")
                 }
@@ -79,9 +72,8 @@ impl Destination {
         })
     }
 
-    pub(super) async fn ready(&self, node: NodeId, time_max: Duration) -> Option<ReadyNode> {
-        let (readiness, ready) = self.probe(node, time_max).await?;
-        (readiness == Readiness::Ready).then_some(ready)
+    pub(super) async fn is_ready(&self, node: NodeId, time_max: Duration) -> bool {
+        self.probe(node, time_max).await == Some(Readiness::Ready)
     }
 
     pub(super) async fn call(
@@ -104,17 +96,14 @@ impl Destination {
         message::decode_reply(reply).ok_or_else(|| format!("node {node} refuses it"))
     }
 
-    async fn probe(&self, node: NodeId, time_max: Duration) -> Option<(Readiness, ReadyNode)> {
+    async fn probe(&self, node: NodeId, time_max: Duration) -> Option<Readiness> {
         let needs_redis = self.needs_redis;
         let answer = self.call(node, Request::Probe { needs_redis }, time_max);
         let (readiness, abilities) = answer.await.ok()?;
-        let takes_numbers = abilities.starts_with(TAKES_NUMBERS);
-        Some((
-            readiness,
-            ReadyNode {
-                node,
-                takes_numbers,
-            },
-        ))
+        Some(if abilities.starts_with(TAKES_NUMBERS) {
+            readiness
+        } else {
+            Readiness::Unready
+        })
     }
 }

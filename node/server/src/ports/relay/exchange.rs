@@ -82,15 +82,16 @@ impl Exchange {
         }
     }
 
-    /// Waits until it has a node, and returns whether that takes numbers. No request may be open.
-    pub(crate) async fn takes_numbers(&mut self) -> Result<bool, Broken> {
+    /// Waits until it has a node. No request may be open.
+    pub(crate) async fn wait_for_node(&mut self) -> Result<(), Broken> {
         poll_fn(|context| {
             // First, so that the task is woken when the trunk gets its node.
             while self.poll_reply(context)?.is_ready() {}
-            self.stream
-                .trunk
-                .takes_numbers()
-                .map_or(Poll::Pending, |takes| Poll::Ready(Ok(takes)))
+            if self.stream.trunk.has_node() {
+                Poll::Ready(Ok(()))
+            } else {
+                Poll::Pending
+            }
         })
         .await
     }

@@ -9,8 +9,8 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_admin::lock::lock;
 use kelp_raft::HandleError;
-use kelp_seams::{Clock, mutant};
-use kelp_state::{NodeId, RELAY_FEATURES};
+use kelp_seams::Clock;
+use kelp_state::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -86,7 +86,9 @@ impl Inbound {
         request: Request,
     ) -> (Readiness, Bytes) {
         let segments = match request {
-            Request::Probe { needs_redis } => return (self.probe(needs_redis), self.abilities()),
+            Request::Probe { needs_redis } => {
+                return (self.probe(needs_redis), TAKES_NUMBERS.into());
+            }
             Request::Send(turn, segments) => self.take(from, turn, segments).map(|()| Bytes::new()),
             Request::Collect(turn) => self.collect(from, turn).await,
         };
@@ -110,15 +112,6 @@ impl Inbound {
             Readiness::NoRedisPort
         } else {
             Readiness::Ready
-        }
-    }
-
-    fn abilities(&self) -> Bytes {
-        let features = self.serving_port().map(|port| port.replica.raft.features());
-        if features >= Some(RELAY_FEATURES) || mutant!("number_below_version") {
-            TAKES_NUMBERS.into()
-        } else {
-            Bytes::new()
         }
     }
 

@@ -29,28 +29,19 @@ pub(super) const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
 /// The log of one shard, for one list of commands.
 pub(super) struct RemoteLog(Exchange);
 
-/// Why nothing was sent.
-pub(super) enum Unsent {
-    /// The node has not reached the feature version of numbers.
-    TooOld,
-    Down(String),
-}
-
 impl RemoteLog {
+    /// The error is why the shard is down. Nothing was sent then.
     pub(super) async fn send(
         port: &PortContext,
         relay: &Arc<Outbound>,
         shard: GroupId,
         commands: &[Command],
-    ) -> Result<Self, Unsent> {
+    ) -> Result<Self, String> {
         let mut exchange = open(port, relay, shard);
-        if !exchange
-            .takes_numbers()
+        exchange
+            .wait_for_node()
             .await
-            .map_err(|broken| Unsent::Down(broken.text))?
-        {
-            return Err(Unsent::TooOld);
-        }
+            .map_err(|broken| broken.text)?;
         exchange.is_for_pop = true;
         exchange.set_movable(true);
         let mut out = BytesMut::new();
@@ -69,18 +60,6 @@ impl RemoteLog {
             _ => None,
         }
     }
-}
-
-/// Whether `shard` has the feature version of numbers. The error is why it is down.
-pub(super) async fn takes_numbers(
-    port: &PortContext,
-    relay: &Arc<Outbound>,
-    shard: GroupId,
-) -> Result<bool, String> {
-    open(port, relay, shard)
-        .takes_numbers()
-        .await
-        .map_err(|broken| broken.text)
 }
 
 fn open(port: &PortContext, relay: &Arc<Outbound>, shard: GroupId) -> Exchange {

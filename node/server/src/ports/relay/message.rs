@@ -18,7 +18,8 @@ pub(super) const ENVELOPE: Envelope = Envelope::new(RELAY, "relay message");
 
 const VERSION: u8 = 1;
 
-/// Follows the readiness in the reply to a probe, from feature version 18 on. Older nodes ignore it.
+/// Follows the readiness in the reply to a probe. A node of 0.4.0 leaves it out while its shard is held
+/// at a feature version without numbers.
 pub(super) const TAKES_NUMBERS: &[u8] = &[1];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use kelp_state::shard::{Coverage, Target};
 use kelp_state::{Command, CommandIdentity, CommandReply, GroupId, Operation, ReplyStatus};
 use tokio::time::{Instant, sleep};
 
-use super::log::{COMMAND_TIME_MAX, RemoteLog, Unsent, takes_numbers};
+use super::log::{COMMAND_TIME_MAX, RemoteLog};
 use super::{Lease, Outbound};
 use crate::ports::connections::PortContext;
 use crate::ports::shard::Owner;
@@ -65,7 +65,7 @@ pub(crate) async fn cancel(port: &PortContext, relay: &Arc<Outbound>, doubts: &m
 
 /// Executes a Redis request of this node exactly once, in another shard. The caller limits the time.
 ///
-/// `None`: nothing was sent, because this shard has `target` or the other takes no numbers.
+/// `None`: nothing was sent, because this shard has `target`.
 pub(crate) async fn execute_once(
     port: &PortContext,
     relay: &Arc<Outbound>,
@@ -75,7 +75,7 @@ pub(crate) async fn execute_once(
     let (raft, mut pause) = (&port.replica.raft, PAUSE_MIN);
     let mut lease = loop {
         if let Some(shard) = shard_of(raft, target) {
-            if shard == raft.group() || takes_numbers(port, relay, shard).await == Ok(false) {
+            if shard == raft.group() {
                 return None;
             }
             if let Ok(lease) =
@@ -88,21 +88,19 @@ pub(crate) async fn execute_once(
     };
     let (command, mut may_have_run) = ([command.numbered(Some(lease.take(1)))], false);
     loop {
-        if let Some(shard) = shard_of(raft, target) {
-            match RemoteLog::send(port, relay, shard, &command).await {
-                Ok(mut log) => match log.reply().await.map(Fate::of) {
-                    Some(Some(Fate::Other(reply)))
-                        if reply.status == ReplyStatus::SessionExpired && !may_have_run =>
-                    {
-                        lease.note_expired();
-                        return Some(Fate::Cancelled);
-                    }
-                    Some(Some(fate)) => return Some(fate),
-                    Some(None) => {}
-                    None => may_have_run = true,
-                },
-                Err(Unsent::TooOld) if !may_have_run => return None,
-                Err(_) => {}
+        if let Some(shard) = shard_of(raft, target)
+            && let Ok(mut log) = RemoteLog::send(port, relay, shard, &command).await
+        {
+            match log.reply().await.map(Fate::of) {
+                Some(Some(Fate::Other(reply)))
+                    if reply.status == ReplyStatus::SessionExpired && !may_have_run =>
+                {
+                    lease.note_expired();
+                    return Some(Fate::Cancelled);
+                }
+                Some(Some(fate)) => return Some(fate),
+                Some(None) => {}
+                None => may_have_run = true,
             }
         }
         back_off(&mut pause).await;

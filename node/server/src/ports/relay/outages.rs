@@ -63,7 +63,7 @@ async fn any_ready(destination: &Destination) {
         for node in destination.nodes() {
             nodes.push(async move {
                 sleep(PROBE_PAUSE).await;
-                while destination.ready(node, SHORT_TIME_MAX).await.is_none() {
+                while !destination.is_ready(node, SHORT_TIME_MAX).await {
                     sleep(PROBE_PAUSE).await;
                 }
             });

@@ -159,9 +159,9 @@ impl Carrier {
     async fn choose_node(&self) -> Result<NodeId, String> {
         let since = Instant::now();
         match self.destination.choose(SHORT_TIME_MAX / 4).await {
-            Ok(ready) => {
-                self.trunk.note_ready(ready);
-                Ok(ready.node)
+            Ok(node) => {
+                self.trunk.note_ready(node);
+                Ok(node)
             }
             Err(NoNode {
                 cause,
@@ -181,16 +181,15 @@ impl Carrier {
         }
     }
 
-    /// Follows an upgrade of the node, and leaves it while it is not ready and another one is.
+    /// Leaves the node while it is not ready and another one is.
     async fn watch(&self, node: NodeId) -> Infallible {
         let (destination, mut time_max) = (&self.destination, LEAVE_TIME);
         loop {
             sleep(WATCH_PAUSE).await;
-            if self.trunk.count_if_idle().is_some() && self.trunk.takes_numbers() == Some(true) {
+            if self.trunk.count_if_idle().is_some() {
                 continue;
             }
-            if let Some(ready) = destination.ready(node, time_max).await {
-                self.trunk.note_ready(ready);
+            if destination.is_ready(node, time_max).await {
                 time_max = LEAVE_TIME;
                 continue;
             }
@@ -199,8 +198,8 @@ impl Carrier {
             if destination
                 .choose(WATCH_PAUSE)
                 .await
-                .is_ok_and(|other| other.node != node)
-                && destination.ready(node, WATCH_PAUSE).await.is_none()
+                .is_ok_and(|other| other != node)
+                && !destination.is_ready(node, WATCH_PAUSE).await
             {
                 // First, so that no cancel waits for the same node on another trunk.
                 for other in lock(&destination.outbound.trunks).values() {

@@ -72,7 +72,7 @@ impl Query {
             origin,
             SilenceLimit::Short,
         );
-        if self.is_numbered && !exchange.takes_numbers().await.is_ok_and(|takes| takes) {
+        if self.is_numbered && exchange.wait_for_node().await.is_err() {
             return Err(Failure::with_status(
                 Status::NoLeader,
                 format!("shard {shard} takes no write now"),

@@ -11,7 +11,7 @@ use kelp_state::{
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Outbound;
-use super::log::{COMMAND_COUNT_MAX, RemoteLog, Unsent};
+use super::log::{COMMAND_COUNT_MAX, RemoteLog};
 use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::connections::PortContext;
@@ -60,11 +60,7 @@ impl Lease {
         let failed = || format!("shard {shard} takes no write now");
         let opening = async {
             let open = for_nodes(&Operation::OpenSession);
-            let mut log = match RemoteLog::send(port, relay, shard, &[open.clone(), open]).await {
-                Ok(log) => log,
-                Err(Unsent::Down(cause)) => return Err(cause),
-                Err(Unsent::TooOld) => return Err(failed()),
-            };
+            let mut log = RemoteLog::send(port, relay, shard, &[open.clone(), open]).await?;
             let opened = [log.reply().await, log.reply().await].map(|reply| {
                 let reply = reply.filter(|reply| reply.status == ReplyStatus::Ok)?;
                 Some(lease(SessionId::new(reply.revision.get()), 1))

@@ -18,7 +18,6 @@ use kelp_state::{CommandIdentity, GroupId};
 use kelp_wire::{Executed, SessionToken, Status};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::log::takes_numbers;
 use super::{Doubt, Fate, Lease, Origin, Outbound, Page, PageQuery, Query, Service, cancel};
 use crate::base::task;
 use crate::ports::connections::PortContext;
@@ -59,9 +58,7 @@ impl Spread {
         if !command.is(Property::AtomicPerSlot) {
             // A second SCRIPT LOAD does no harm.
             let is_write = command.has(Flag::Write);
-            let flush = is_flush(command)
-                .then(|| self.port.access.new_flush_id())
-                .flatten();
+            let flush = is_flush(command).then(|| self.port.access.new_flush_id());
             let query = |slots| {
                 Some(Query {
                     flush,
@@ -281,11 +278,7 @@ impl Spread {
         let is_delete =
             Command::resolve(&query.words).is_ok_and(|own| own.is(Property::DeletesKeys));
         let failed = |cause: String| Failure::with_status(Status::NoLeader, cause);
-        if !(is_delete
-            && self.numbers_deletes
-            && shard != port.replica.group
-            && takes_numbers(port, relay, shard).await.map_err(failed)?)
-        {
+        if !(is_delete && self.numbers_deletes && shard != port.replica.group) {
             return query.ask(port, relay, shard, self.origin, is_write).await;
         }
         let mut lease = Lease::of(port, relay, shard, end).await.map_err(failed)?;

@@ -13,7 +13,6 @@ use kelp_state::NodeId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::destination::ReadyNode;
 use super::message::{Origin, Segment, Service, StreamEnd};
 use super::stream::Stream;
 use super::{Signal, SilenceLimit};
@@ -52,7 +51,7 @@ struct State {
     /// It opens no more streams.
     is_retired: bool,
     /// What its node has said last; `None` until it has one.
-    node: Option<ReadyNode>,
+    node: Option<NodeId>,
 }
 
 /// The buffers of one stream. It outlives its [`Stream`] until its end is sent.
@@ -226,7 +225,7 @@ impl Trunk {
     /// If it leads to `node`, retires it, and fails the streams that can go to another one.
     pub(super) fn leave(&self, node: NodeId) {
         let mut state = lock(&self.state);
-        if state.node.is_some_and(|own| own.node == node) {
+        if state.node == Some(node) {
             state.fail(
                 &|pipe| pipe.is_movable,
                 &format!("node {node} is not ready"),
@@ -234,16 +233,15 @@ impl Trunk {
         }
     }
 
-    pub(super) fn note_ready(&self, node: ReadyNode) {
+    pub(super) fn note_ready(&self, node: NodeId) {
         let mut state = lock(&self.state);
-        if state.node.replace(node).is_none() {
-            state.pipes.values_mut().for_each(Pipe::wake);
-        }
+        state.node = Some(node);
+        state.pipes.values_mut().for_each(Pipe::wake);
     }
 
-    /// `None` until it has a node. Its streams are woken then.
-    pub(super) fn takes_numbers(&self) -> Option<bool> {
-        lock(&self.state).node.map(|own| own.takes_numbers)
+    /// Its streams are woken when it gets one.
+    pub(super) fn has_node(&self) -> bool {
+        lock(&self.state).node.is_some()
     }
 
     pub(super) fn retire(&self) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, SendPermit};
 use kelp_seams::WallMillis;
-use kelp_state::{GroupId, NodeId, OPERATION_FEATURES};
+use kelp_state::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::{Backups, ReportedBackups};
@@ -52,7 +52,7 @@ impl Backups {
     }
 }
 
-/// `None` if the leader does not answer, or is too old to know the message.
+/// `None` if the leader does not answer.
 pub(super) async fn ask(
     bus: &dyn PeerBus,
     group: GroupId,
@@ -61,7 +61,7 @@ pub(super) async fn ask(
 ) -> Option<Answer> {
     let body = vec![start.map_or(0, |start| start as u8)];
     let (request, class) = (ENVELOPE.request(group, body.into()), PeerClass::Forward);
-    let permit = SendPermit::for_features(OPERATION_FEATURES);
+    let permit = SendPermit::default();
     let called = bus.call_permitted(leader, class, request, ANSWER_TIME_MAX, permit.clone());
     let called = called.await;
     permit.withdraw();

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use kelp_redis::eviction::{Candidates, Rank, SizedKey, Survey};
 use kelp_redis::{Direction, Reply, Settings};
-use kelp_state::COSTS_FEATURES;
 
 use super::{Evictor, target_of};
 use crate::base::task;
@@ -48,9 +47,7 @@ impl Evictor<'_> {
             }
             let (ranking, started) = (self.ranking(settings), replica.clock.monotonic());
             let survey = self.survey(Arc::clone(&ranking)).await?;
-            if replica.raft.features() >= COSTS_FEATURES {
-                self.pacing.exempt(survey.uncounted_bytes);
-            }
+            self.pacing.exempt(survey.uncounted_bytes);
             if survey.kept_bytes > mark {
                 self.set_full(settings, true, survey.live_bytes).await;
                 return None;

@@ -3,11 +3,11 @@
 //! A node that holds offers only the version in use, so a leader of any release leaves it as it is.
 //! The log has no record of the hold: the previous release could not read one.
 
-use kelp_raft::{PeerBus, PeerClass, Raft, SendPermit};
-use kelp_state::{KnownFeatures, NodeId, OPERATION_FEATURES};
+use kelp_raft::{PeerBus, PeerClass, Raft};
+use kelp_state::{KnownFeatures, NodeId};
 
 use super::raise::ANSWER_TIME_MAX;
-use super::{KNOWN_FEATURES, message};
+use super::{KNOWN_FEATURES, SERVING_FEATURES, message};
 use crate::base::task;
 use crate::replica::Replica;
 
@@ -21,7 +21,11 @@ impl UpgradeHold {
         let (known, used) = (raft.known_features(), raft.features());
         let is_held = self.0 && used > KNOWN_FEATURES.oldest;
         KnownFeatures {
-            newest: if is_held { used } else { known.newest },
+            newest: if is_held {
+                used.max(SERVING_FEATURES).min(known.newest)
+            } else {
+                known.newest
+            },
             ..known
         }
     }
@@ -52,17 +56,13 @@ pub(crate) async fn supported_by_all(replica: &Replica, bus: &dyn PeerBus) -> Re
     ))
 }
 
-/// The newest version of a member's program; `None` if it is down, or older than the hold.
+/// The newest version of a member's program; `None` if it is down.
 pub(super) async fn supported_by(
     replica: &Replica,
     bus: &dyn PeerBus,
     node: NodeId,
 ) -> Option<u32> {
     let request = message::encode_request_beside_hold(replica.group);
-    let (class, permit) = (
-        PeerClass::Control,
-        SendPermit::for_features(OPERATION_FEATURES),
-    );
-    let answer = bus.call_permitted(node, class, request, ANSWER_TIME_MAX, permit);
+    let answer = bus.call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
     Some(message::decode_reply(answer.await.ok()?).ok()?.newest)
 }

@@ -1,14 +1,13 @@
-//! Raises the cluster's feature version and switches the engine to the matching sstable format.
+//! Raises the cluster's feature version, while this node leads.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_seams::mutant;
-use kelp_state::{KnownFeatures, NodeId, Operation, indexed_head_bytes, sstable_format};
-use kelp_storage::Database;
+use kelp_state::{KnownFeatures, NodeId, Operation};
 
-use super::{hold, message};
+use super::{first_raise, hold, message};
 use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::envelope::MessageError;
@@ -29,26 +28,25 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const HOLDS: &str = "holds the upgrade until `kelp upgrade finish`";
 
 /// Runs until the node stops.
-pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dyn PeerBus>) {
+pub(crate) async fn raise(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
     let mut changes = replica.leadership.changes();
     let mut pause = QUERY_INTERVAL_FIRST;
     loop {
-        // A new cluster has no Redis collections until this is done, so a new leader asks soon.
+        // A new cluster serves nothing until this is done, so a new leader asks soon.
         pause = tokio::select! {
             biased;
             () = replica.raft.ticks().next(pause) => QUERY_INTERVAL.min(2 * pause),
             Ok(()) = changes.changed() => QUERY_INTERVAL_FIRST,
         };
-        let used = match replica.raft.state().view().features() {
-            Ok(used) => used,
-            Err(error) => {
-                tracing::error!(%error, "cannot read the feature version");
-                continue;
-            }
-        };
-        database.write_sstables(sstable_format(used));
-        database.index_value_heads(indexed_head_bytes(used));
-        if used >= replica.hold.offered(&replica.raft).newest || !replica.leads() {
+        if !replica.leads() {
+            continue;
+        }
+        if !replica.raft.serves() {
+            first_raise::propose(&replica, &*bus).await;
+            continue;
+        }
+        let used = replica.raft.features();
+        if used >= replica.hold.offered(&replica.raft).newest {
             continue;
         }
         let common = common_version(&replica, &*bus).await;
@@ -65,18 +63,24 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
 
 /// The newest version that every member supports; `None` if one does not reply.
 async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
-    let status = replica.raft.status();
-    let others = status.members.keys().filter(|node| **node != status.node);
-    let answers = task::join_few(others.map(|node| features_of(replica, bus, *node))).await;
+    let answers = offers(replica, bus).await;
     let mut newest = replica.hold.offered(&replica.raft).newest;
     for answer in answers {
         match answer {
-            Some(known) => newest = newest.min(known.newest),
+            Some(offered) => newest = newest.min(offered),
             None if mutant!("raise_without_all") => {}
             None => return None,
         }
     }
     Some(newest.min(replica.shards.features_max().await?))
+}
+
+/// The newest version that each other member offers; `None` for one that does not reply.
+pub(super) async fn offers(replica: &Replica, bus: &dyn PeerBus) -> Vec<Option<u32>> {
+    let status = replica.raft.status();
+    let others = status.members.keys().filter(|node| **node != status.node);
+    let offer = |node| async move { Some(features_of(replica, bus, node).await?.newest) };
+    task::join_few(others.copied().map(offer)).await
 }
 
 /// Describes each member that keeps the cluster below `version`.

@@ -16,9 +16,6 @@ use crate::replica::proposer::outbox::WriteOutcome;
 /// Bytes of one range: some milliseconds of work for each replica.
 const RANGE_BYTES: u32 = 4 << 20;
 
-/// The feature version that lets replicas hash.
-const HASHING: u32 = 2;
-
 /// Poll interval, and the delay of a cluster's first pass, unless passes are more frequent.
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -54,9 +51,6 @@ pub(crate) async fn pass(replica: Arc<Replica>, interval: Option<Duration>, byte
             continue;
         }
         let view = replica.raft.state().view();
-        if view.features().unwrap_or_default() < HASHING {
-            continue;
-        }
         let last = match view.hash_pass() {
             Ok(last) => last,
             Err(error) => {

@@ -178,8 +178,8 @@ impl<W, R> Outbox<W, R> {
         }
     }
 
-    /// Queues one atomic write. `encode` appends its commands, in total within the limit of the
-    /// feature version. With `after_reads`, earlier piggybacked reads of the connection do not see it.
+    /// Queues one atomic write. `encode` appends its commands, in total within the limit of a
+    /// sub-batch. With `after_reads`, earlier piggybacked reads of the connection do not see it.
     ///
     /// # Errors
     /// Returns the waiter, without executing, if the outbox is full or the deadline cannot be met.
@@ -195,7 +195,7 @@ impl<W, R> Outbox<W, R> {
             return Err(waiter);
         }
         self.bytes += self.open.push(waiter, deadline, encode);
-        // An older leader accepts no longer sub-batch; the write alone fits.
+        // A large write travels alone: it can fill a sub-batch by itself.
         if self.open.commands.len() > COMMAND_BYTES_MAX
             && let Some(last) = self.open.split_last()
         {

@@ -104,8 +104,13 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
 
 /// A write carries the boot number, which is neither checked nor durable while the gate is closed.
 /// That also holds for the only voter, which leads without any message.
+///
+/// Writes also wait until the node serves. The ports have planned them by the rules of that version.
 fn route_behind(gate: &RaftGate, replica: &Replica) -> Option<LeaderLocation> {
-    replica.leadership.route().filter(|_| gate.is_open())
+    replica
+        .leadership
+        .route()
+        .filter(|_| gate.is_open() && replica.raft.serves())
 }
 
 /// Resolves when this node has applied the entry. A tick begins the wait again.

@@ -9,7 +9,7 @@ use super::position::{DiskPosition, FoundDisk};
 /// A peer's report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PositionReport {
-    /// This node's disk position as the peer remembers it; the default for an older binary.
+    /// This node's disk position as the peer remembers it.
     pub(super) remembered: DiskPosition,
     /// Whether it hears from a leader, or leads.
     pub(super) has_leader: bool,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt};
 use kelp_admin::lock::lock;
-use kelp_raft::{BusError, HandleError, PeerBus, PeerClass, Raft, SendPermit};
+use kelp_raft::{HandleError, PeerBus, PeerClass, Raft};
 use kelp_seams::{Clock, Executor, mutant};
 use kelp_state::{Boot, GroupId, NodeId};
 use kelp_storage::raft::LogPosition;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use super::RaftGate;
 use super::check::{PositionReport, StartCheck, Verdict};
 use super::memory::PeerPositions;
-use super::message::{FEATURES_MIN, Positions};
+use super::message::Positions;
 use super::position::{DiskPosition, FoundDisk};
 use crate::base::task;
 use crate::replica::envelope::MessageError;
@@ -268,17 +268,10 @@ impl Exchange {
         let positions = self.positions(peer);
         let request = positions.encode_request(self.parts.group);
         let bus = &self.parts.bus;
-        let permit = SendPermit::for_features(FEATURES_MIN);
-        let reply = bus.call_permitted(peer, PeerClass::Control, request, deadline, permit);
-        let reply = match reply.await {
-            Ok(reply) => reply,
-            Err(BusError::Outdated) => {
-                // The peer is alive, but its binary does not track positions.
-                self.hear(peer, PositionReport::default());
-                return None;
-            }
-            Err(_) => return None,
-        };
+        let reply = bus
+            .call(peer, PeerClass::Control, request, deadline)
+            .await
+            .ok()?;
         match Positions::decode_reply(reply) {
             Ok(reported) => {
                 self.record(peer, &reported).await;

@@ -14,9 +14,6 @@ pub(crate) const POSITIONS: u8 = NODE_KIND_FIRST + 8;
 
 const ENVELOPE: Envelope = Envelope::new(POSITIONS, "message about the positions of disks");
 
-/// Binaries before this feature version close the connection on this message.
-pub(super) const FEATURES_MIN: u32 = 6;
-
 /// The body of both request and reply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Positions {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kelp_admin::lock::lock;
-use kelp_raft::{BusError, PeerClass, SendPermit};
+use kelp_raft::{BusError, PeerClass};
 use kelp_state::access::Credential;
 use kelp_state::shard::{FIRST_SHARD, MapChange, ShardCommand, ShardMap};
-use kelp_state::{Command, GroupId, NodeId, ReplyStatus, SHARD_FEATURES};
+use kelp_state::{Command, GroupId, NodeId, ReplyStatus};
 use tokio::time::timeout;
 
 use super::message::{self, Request};
@@ -171,13 +171,10 @@ impl Shards {
         if node == self.raft.status().node {
             return Some(self.own_report());
         }
-        let (request, permit) = (
-            request.encode(group),
-            SendPermit::for_features(SHARD_FEATURES),
-        );
-        let reply =
-            self.bus
-                .call_permitted(node, PeerClass::Control, request, ANSWER_TIME_MAX, permit);
+        let request = request.encode(group);
+        let reply = self
+            .bus
+            .call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
         message::decode_report(reply.await.ok()?)
     }
 }

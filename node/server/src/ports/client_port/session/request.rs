@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_state::access::CREDENTIAL_BYTES;
-use kelp_state::{
-    CommandHead, LogIndex, OWN_COMMANDS_FEATURES, OperationRef, REDIS_FEATURES, SIZES_FEATURES,
-    command_bytes_max,
-};
+use kelp_state::{CommandHead, LARGE_COMMAND_BYTES_MAX, LogIndex, OperationRef};
 use kelp_wire::{
-    Consistency, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError, RequestId, Scan,
-    SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
+    Consistency, Opcode, ReadOptions, Request, RequestError, RequestId, Scan, SessionAction,
+    Status, Watch, WriteOptions,
 };
 
 use super::relay::Destination;
@@ -39,9 +36,6 @@ const DEADLINE_MAX: Duration = Duration::from_mins(1);
 
 /// The task of a watch that waits.
 const WATCH_BYTES: usize = 2 << 10;
-
-/// Above the log command of any put, batch or transaction that needs no large values.
-const USUAL_COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + 2 * KEY_BYTES_MAX;
 
 impl Session {
     /// Takes one well-framed request. `None`: it must be presented again.
@@ -388,14 +382,6 @@ impl Session {
             };
             return self.read(mark, read, options);
         }
-        if self.lane.replica().raft.features() < OWN_COMMANDS_FEATURES
-            && transaction.borrow().has_increment()
-        {
-            let text = format!(
-                "an increment in a transaction needs feature version {OWN_COMMANDS_FEATURES}, which starts once all members are upgraded and reachable"
-            );
-            return self.replies.refuse(mark, Status::Unavailable, &text);
-        }
         let operation = OperationRef::Transaction(transaction.borrow());
         self.write(mark, database, operation, options);
     }
@@ -421,8 +407,11 @@ impl Session {
             ..operation.head(database)
         };
         let bytes = head.encoded_bytes(operation.body_bytes() + CREDENTIAL_BYTES);
-        if let Some((status, text)) = self.size_refusal(bytes) {
-            return self.replies.refuse(mark, status, &text);
+        if bytes > LARGE_COMMAND_BYTES_MAX {
+            let text = format!(
+                "the request is over {LARGE_COMMAND_BYTES_MAX} bytes as an entry of the log"
+            );
+            return self.replies.refuse(mark, Status::TooLarge, &text);
         }
         let footprint = Footprint::of_operation(database, &operation);
         let credential = self.gate.log_credential();
@@ -431,25 +420,6 @@ impl Session {
                 head.encode_into(operation.body_bytes(), buffer);
                 operation.encode_body_into(buffer);
             });
-    }
-
-    /// Why the cluster does not take a log command of this length.
-    fn size_refusal(&self, bytes: usize) -> Option<(Status, String)> {
-        if bytes <= USUAL_COMMAND_BYTES_MAX {
-            return None;
-        }
-        let features = self.lane.replica().raft.features();
-        // A new cluster is about to be raised, so the client should try again.
-        if self.greeting.takes_large && features < REDIS_FEATURES {
-            let text = format!(
-                "large writes need feature version {SIZES_FEATURES}, which starts once all members \
-                 are upgraded and reachable"
-            );
-            return Some((Status::Unavailable, text));
-        }
-        let bytes_max = command_bytes_max(features);
-        let text = format!("the request is over {bytes_max} bytes as an entry of the log");
-        (bytes > bytes_max).then_some((Status::TooLarge, text))
     }
 
     pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, mut options: ReadOptions) {

@@ -92,7 +92,7 @@ impl AllShards<'_> {
         if let Some((inner, _)) = bulk_delete(command, &words) {
             let what = format!("{} in database {database}", inner.name);
             // Each shard writes its own record of a flush. A second one would take its revision.
-            mark = if is_flush(command) && self.audit.port.access.has_flush_ids() {
+            mark = if is_flush(command) {
                 self.audit.log_bulk_delete(mark)
             } else {
                 self.audit.note_bulk_delete(mark, &what)

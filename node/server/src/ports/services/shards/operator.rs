@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_redis::acl::{Action, Denial, Rights};
 use kelp_state::shard::RuleChange;
-use kelp_state::{Operation, ReplyStatus, Revision, SLOT_RULE_FEATURES};
+use kelp_state::{Operation, ReplyStatus, Revision};
 use serde::{Deserialize, Serialize};
 
 use super::report::{self, SlotRuleReport};
@@ -107,7 +107,6 @@ pub(crate) async fn execute(
     let port = &services.port;
     port.access.authorize(actor, &check).await?;
     if let Some((change, description)) = request.change()? {
-        port.access.wait_for_features(SLOT_RULE_FEATURES).await?;
         port.access.record(actor, &check, description).await?;
         log(port, change).await?;
     }

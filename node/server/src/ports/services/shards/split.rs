@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use kelp_raft::SyncMode;
 use kelp_redis::acl::{Action, Rights};
 use kelp_state::shard::{FIRST_SHARD, MapChange, Members, ShardMap, SharedTable};
-use kelp_state::{GroupId, Member, NodeId, SHARD_FEATURES};
+use kelp_state::{GroupId, Member, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::{ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest};
@@ -51,7 +51,6 @@ pub(crate) async fn execute(
             numbers,
         } => {
             access.authorize(actor, &check).await?;
-            access.wait_for_features(SHARD_FEATURES).await?;
             let members: Vec<Member> = members.into_iter().map(Member::from).collect();
             let peers: Vec<_> = members.iter().map(|member| member.peer.as_str()).collect();
             let description = format!("shard split {shard} {}", peers.join(","));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes};
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, SendPermit};
 use kelp_seams::Clock;
-use kelp_state::{COSTS_FEATURES, NodeId};
+use kelp_state::NodeId;
 
 use super::Holds;
 use crate::base::task;
@@ -91,7 +91,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
             .into_keys()
             .filter(|node| *node != status.node)
         {
-            let permit = SendPermit::for_features(COSTS_FEATURES);
+            let permit = SendPermit::default();
             permits.push(permit.clone());
             calls.push(bus.call_permitted(
                 node,
