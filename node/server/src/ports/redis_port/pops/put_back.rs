@@ -211,7 +211,7 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
     }
 }
 
-/// Pushes under a number. `None` if this shard has the key, or the other one takes no numbers.
+/// Pushes under a number. `None` if this shard has the key.
 async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> Option<Result<()>> {
     let (command, _) = call.command().ok()?;
     let pushed = async {
