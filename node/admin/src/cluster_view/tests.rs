@@ -24,17 +24,18 @@ fn the_json_is_the_fixed_one() {
             r#"{"id":1,"role":"leader","state":"up","client":"127.0.0.1:4800","#,
             r#""last_log":12,"applied":11,"lag":1,"heartbeat_age_ms":31,"heartbeat_state":"arriving","#,
             r#""round_trip_us":185,"lost_permille":12,"clock_offset_ms":1,"#,
-            r#""reads":true,"writes":true,"problem":null,"version":null},"#,
+            r#""reads":true,"writes":true,"problem":null,"version":"0.4.0"},"#,
             r#"{"id":2,"role":"follower","state":"up","client":"127.0.0.1:4810","#,
             r#""last_log":12,"applied":10,"lag":2,"heartbeat_age_ms":32,"heartbeat_state":"arriving","#,
             r#""round_trip_us":185,"lost_permille":12,"clock_offset_ms":1,"#,
-            r#""reads":true,"writes":true,"problem":null,"version":null},"#,
+            r#""reads":true,"writes":true,"problem":null,"version":"0.4.0"},"#,
             r#"{"id":3,"role":"unknown","state":"down","client":"127.0.0.1:4820","#,
             r#""last_log":null,"applied":null,"lag":null,"heartbeat_age_ms":33,"#,
             r#""heartbeat_state":"arriving","round_trip_us":185,"lost_permille":12,"#,
             r#""clock_offset_ms":1,"reads":false,"writes":false,"problem":"does not answer","#,
             r#""version":null}],"#,
-            r#""heartbeats_blocked":[],"quarantined":[],"can_lose":0}"#,
+            r#""heartbeats_blocked":[],"quarantined":[],"can_lose":0,"#,
+            r#""access":{"open_users":[],"exposed":false,"open_clients":[]}}"#,
             "\n"
         )
     );
