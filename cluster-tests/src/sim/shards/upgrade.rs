@@ -29,9 +29,10 @@ pub(super) fn prepare_old_cluster(knobs: &mut Knobs) {
 /// The run `old-cluster`. A majority of one shard must serve without waiting for any other node.
 pub(super) fn old_cluster(run: &mut Sharded) -> Result<(), Failure> {
     prepare(run)?;
-    start_clients(run)?;
     grow(run, 2)?;
+    // Before the clients, under whose writes the replicas are never level.
     run.settle()?;
+    start_clients(run)?;
     let all = run.world.cluster.ids();
     run.world.cluster.kill_all(&all, Death::Power);
     for node in &all {
