@@ -62,6 +62,18 @@ impl RemoteLog {
     }
 }
 
+/// Waits until a node of `shard` is ready. The error is why it is down.
+pub(super) async fn wait_for_shard(
+    port: &PortContext,
+    relay: &Arc<Outbound>,
+    shard: GroupId,
+) -> Result<(), String> {
+    open(port, relay, shard)
+        .wait_for_node()
+        .await
+        .map_err(|broken| broken.text)
+}
+
 fn open(port: &PortContext, relay: &Arc<Outbound>, shard: GroupId) -> Exchange {
     let origin = Origin {
         credential: Credential::Node,

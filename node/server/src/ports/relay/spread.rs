@@ -18,6 +18,7 @@ use kelp_state::{CommandIdentity, GroupId};
 use kelp_wire::{Executed, SessionToken, Status};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::log::wait_for_shard;
 use super::{Doubt, Fate, Lease, Origin, Outbound, Page, PageQuery, Query, Service, cancel};
 use crate::base::task;
 use crate::ports::connections::PortContext;
@@ -281,6 +282,8 @@ impl Spread {
         if !(is_delete && self.numbers_deletes && shard != port.replica.group) {
             return query.ask(port, relay, shard, self.origin, is_write).await;
         }
+        // An idle session would hide why the shard is down.
+        wait_for_shard(port, relay, shard).await.map_err(failed)?;
         let mut lease = Lease::of(port, relay, shard, end).await.map_err(failed)?;
         let number = lease.take(1);
         let query = Query {
