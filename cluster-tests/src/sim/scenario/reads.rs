@@ -144,7 +144,11 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
         staged(held > 0, "answers to the old leader that are kept")?;
         reads.ask(world, old);
         reconnect(world, old);
-        for _ in 0..500 {
+        // The network loses messages, so a round of the new leader can wait for its timeout.
+        let begun = world.cluster.now();
+        while world.cluster.now() < begun + Duration::from_secs(1)
+            || (reads.served == 0 && world.cluster.now() < begun + ELECTION_MAX)
+        {
             reads.ask(world, old);
             reads.ask(world, next);
             world.pass(Duration::from_millis(2))?;
