@@ -5,7 +5,7 @@
 # says where people read the pages of this repository.
 #
 # A node that was removed from its cluster may stay among the targets of Prometheus for a while. What is down is a
-# member only if fewer targets answer than there are members. Nodes before 0.3.0 lack kelp_shard_nodes.
+# member only if fewer targets answer than there are members.
 #
 # A product with `kelp_raft_term ^ 0`, which is 1, gives a series the label `group`: the shard of its node.
 
@@ -300,7 +300,7 @@ groups:
           description: "Authentication is off. `kelp status` lists the clients that have no user of their own."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpclusteropen"
 
-      # Many fast reads must not hide slow writes. The second half also sees other commands, and nodes before 0.3.0.
+      # Many fast reads must not hide slow writes. The second half also sees other commands.
       - alert: KelpSlowRedis
         expr: |
           histogram_quantile(0.99, sum by (job, kind, le) (
@@ -412,7 +412,7 @@ groups:
 
   - name: kelp-node
     rules:
-      # A short-lived certificate counts only in the last part of its lifetime. Older nodes report no lifetime.
+      # A short-lived certificate counts only in the last part of its lifetime.
       - alert: KelpCertificateExpires
         expr: |
           kelp_node_certificate_expiry_timestamp_seconds - time() < 30 * 86400

@@ -39,14 +39,9 @@ pub(crate) fn is_login_refusal(message: &str) -> bool {
     message.contains("login refused")
 }
 
-/// Whether a node has read a request about users or certificates as a change of members.
+/// Whether a node of the last release has refused a request that it does not know.
 pub fn is_of_older_node(message: &str) -> bool {
-    let starts = [
-        "not a change of members",
-        "a change of over",
-        "the access request is malformed",
-    ];
-    starts.iter().any(|start| message.starts_with(start))
+    message.starts_with("the access request is malformed")
 }
 
 /// The advice if the message is about a login or a right.

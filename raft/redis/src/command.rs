@@ -38,12 +38,6 @@ pub struct Command {
 /// What only a few rows have.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Extras {
-    /// Whether a call has an option that needs [`crate::RELEASE_0_3_FEATURES`].
-    pub(crate) has_option_of_0_3: Option<fn(&[Bytes]) -> bool>,
-    /// Whether a call has the option IFREV, which needs [`crate::OWN_COMMANDS_FEATURES`].
-    pub(crate) compares_revision: Option<fn(&[Bytes]) -> bool>,
-    /// Whether a call has an option that needs [`crate::COSTS_FEATURES`].
-    pub(crate) has_option_of_19: Option<fn(&[Bytes]) -> bool>,
     /// Without this rule, apply and scripts do not know the command.
     pub(crate) rule: Option<Rule>,
     /// Without this rule, scripts do not see the command.
@@ -95,9 +89,6 @@ type WithState<T> = fn(&Context<'_>, &[Bytes]) -> T;
 
 impl Extras {
     pub(crate) const NONE: Self = Self {
-        has_option_of_0_3: None,
-        compares_revision: None,
-        has_option_of_19: None,
         rule: None,
         script_rule: None,
         option_rule: None,

@@ -104,30 +104,6 @@ pub(crate) use types::stream::image::{GroupImage, IdempotenceImage, StreamImage}
 /// Databases to choose from, as in Redis.
 pub const DATABASE_COUNT: u8 = 16;
 
-/// The first feature version of release 0.3.0. Below it, commands write, answer and charge as in 0.2.0.
-pub const RELEASE_0_3_FEATURES: u32 = 9;
-
-/// The feature version from which collections are written in pages, and large strings in segments.
-pub const PAGES_FEATURES: u32 = 11;
-
-/// The feature version that adds values of 16 MiB, requests of 32 MiB and a larger budget for time.
-pub const SIZES_FEATURES: u32 = 12;
-
-/// The feature version that adds KELP.GET, KELP.ONCE and conditions on a revision.
-pub const OWN_COMMANDS_FEATURES: u32 = 13;
-
-/// The feature version that adds epochs, and the option DELETED of XCLAIM.
-pub const EPOCH_FEATURES: u32 = 17;
-
-/// The feature version that keeps the guarantees of one group through the relay.
-pub const RELAY_FEATURES: u32 = 18;
-
-/// The feature version that makes large keys cheaper in use.
-pub const COSTS_FEATURES: u32 = 19;
-
-/// The feature version in which RESTORE divides the groups of a stream, and ZSCAN a small tree.
-pub const PARTS_FEATURES: u32 = 20;
-
 /// The first feature version of release 0.5.0. It replaces wrong replies by right ones or by errors.
 pub const EXACT_FEATURES: u32 = 22;
 

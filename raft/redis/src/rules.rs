@@ -64,15 +64,11 @@ macro_rules! rules {
     };
 }
 
-// The number of a released rule never changes. Versions 4, 6 and 21 add only messages between nodes.
+// The number of a released rule never changes. Versions 3, 4, 6 and 21 change nothing in apply.
 rules! {
     2 {
         /// The opcode `hash_at` exists.
         pub has_hash_at;
-    }
-    3 {
-        /// All members can read tables of the second format.
-        pub has_sstables_v2;
     }
     5 {
         /// A deadline can be a date, which follows the wall clock, and machines record their clocks.
@@ -177,8 +173,6 @@ rules! {
         pub counts_publishing_entries;
     }
     19 {
-        /// All members can read the heads of large records in the indexes of tables.
-        pub indexes_value_heads;
         /// Sets stay in pages up to 16 times the size of other collections.
         pub(crate) has_large_set_trees;
         /// Combined sets are probed and written leaf by leaf.

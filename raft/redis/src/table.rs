@@ -16,7 +16,7 @@ use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    COSTS_FEATURES, Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result,
+    Context, Error, Reply, Result,
     Rules, acl, cluster, connection, eviction, keys, own, pubsub, rdb, script, sentinel, server,
     sort, types,
 };
@@ -147,20 +147,16 @@ impl Spec {
         self.command().extras.rule.is_none_or(|rule| rule(rules))
     }
 
-    /// The feature version from which apply knows the command with these options; 0 if release
-    /// 0.2.0 does. The arity was checked.
+    /// The feature version for which a node waits before it proposes this call, or 0. Options that
+    /// every serving node knows need none. The arity was checked.
     pub fn needed_features(&self, arguments: &[Bytes]) -> u32 {
         let extras = &self.command().extras;
         let by_name = extras.rule.map_or(0, Rules::first_version_with);
         if let Some((wrapped, arguments)) = self.command().wrapped(arguments) {
             return wrapped.needed_features(arguments).max(by_name);
         }
-        let has = |option: Option<fn(&[Bytes]) -> bool>| option.is_some_and(|has| has(arguments));
         match extras.option_rule {
             Some((rule, has_option)) if has_option(arguments) => Rules::first_version_with(rule),
-            _ if has(extras.has_option_of_19) => COSTS_FEATURES,
-            _ if has(extras.compares_revision) => OWN_COMMANDS_FEATURES,
-            _ if has(extras.has_option_of_0_3) => RELEASE_0_3_FEATURES,
             _ => by_name,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_redis::Settings;
 use kelp_state::shard::SlotGuard;
-use kelp_state::{CommandReply, LogIndex, REDIS_FEATURES, StateCounts, is_digest};
+use kelp_state::{CommandReply, LogIndex, StateCounts, is_digest};
 
 use super::Raft;
 use crate::applier::observer::ChangeListener;
@@ -24,11 +24,10 @@ impl Raft {
         self.inner.applier.listen(listener);
     }
 
-    /// The applied Redis settings; `None` while the feature version has no Redis requests.
+    /// The applied Redis settings.
     #[inline]
-    pub fn redis_settings(&self) -> Option<Settings> {
-        let progress = self.inner.progress.borrow();
-        (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)
+    pub fn redis_settings(&self) -> Settings {
+        self.inner.progress.borrow().redis_settings
     }
 
     /// The applied slot rule.

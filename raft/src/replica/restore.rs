@@ -16,7 +16,7 @@ use kelp_state::access::{
 };
 use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
-    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EPOCH_FEATURES, EpochRow,
+    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EpochRow,
     GroupId, KnownFeatures, Member, MembershipRecord, MetaKey, NodeId, Revision, StateError,
     StateKey, StateReader, StateView, UnknownFeatures, cluster_ranges, encode_newest_node,
     encode_revision_base,
@@ -310,7 +310,7 @@ pub(crate) fn bootstrap_from_state(
         batch.put(MetaKey::ShardState.to_bytes(), shards.record());
     }
     add_audit_record(&old, first_member, &mut batch)?;
-    if old.features()? >= EPOCH_FEATURES && !mutant!("recover_in_open_epoch") {
+    if old.rules()?.has_epochs() && !mutant!("recover_in_open_epoch") {
         begin_epoch(&old, first_member, &mut batch)?;
     }
     keyspace.write(batch)?;

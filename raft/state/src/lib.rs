@@ -46,13 +46,7 @@ pub use counts::{
     AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, KeySize,
     PrefixSize, Sizes, SlotCounts, StateCounts, UsageDeadlines, UsageScope,
 };
-pub use features::{
-    ACCESS_FEATURES, CLOCK_FEATURES, CONFIRM_LEADER, COSTS_FEATURES, DATES, EPOCH_FEATURES,
-    EXACT_FEATURES, KnownFeatures, MIGRATION_FEATURES, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
-    PAGES_FEATURES, PARTS_FEATURES, RAISED_BASE_MAX, REDIS_FEATURES, RELAY_FEATURES,
-    RELEASE_0_3_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, UnknownFeatures,
-    command_bytes_max, indexed_head_bytes, sstable_format, value_bytes_max,
-};
+pub use features::{EXACT_FEATURES, KnownFeatures, MIGRATION_FEATURES, RAISED_BASE_MAX, UnknownFeatures};
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,

@@ -16,16 +16,16 @@ use kelp_storage::seams::Vfs;
 use kelp_storage::testing::MemFs;
 use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams};
 
-use crate::features::{DATES, KnownFeatures};
+use crate::features::KnownFeatures;
 use crate::model::{
     BatchNumber, Boot, Command, Entry, LogIndex, NodeId, Operation, StampMillis, SubBatch,
     SubBatchBuilder, SubBatchId,
 };
 
-/// The feature versions supported in tests.
+/// The feature versions supported in tests: up to the one that adds dates.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
-    newest: DATES,
+    newest: 5,
 };
 
 /// A database at `/data` whose jobs run only when its executor is stepped.

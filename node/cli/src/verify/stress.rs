@@ -27,7 +27,7 @@ pub(super) struct StressArgs {
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u32).range(1..), requires = "writers")]
     keys: u32,
     /// Bytes of each of their values
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = RangedU64ValueParser::<usize>::from(VALUE_BYTES_MIN..=kelp_state::value_bytes_max(u32::MAX) as u64), requires = "writers")]
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = RangedU64ValueParser::<usize>::from(VALUE_BYTES_MIN..=kelp_state::LARGE_VALUE_BYTES_MAX as u64), requires = "writers")]
     value_bytes: usize,
     /// Write each of those keys before the first fault
     #[arg(long, requires = "writers")]

@@ -244,7 +244,7 @@ impl RedisContext {
     /// The applied settings of CONFIG SET.
     #[inline]
     fn settings(&self) -> Settings {
-        self.replica().raft.redis_settings().unwrap_or_default()
+        self.replica().raft.redis_settings()
     }
 
     fn next_seed(&self) -> u64 {

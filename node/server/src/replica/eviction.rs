@@ -110,7 +110,7 @@ impl Evictor<'_> {
     /// Returns the measurement that holds from now on.
     async fn check(&mut self, last: Option<Measurement>) -> Option<Measurement> {
         let raft = &self.replica.raft;
-        let settings = raft.redis_settings()?;
+        let settings = raft.redis_settings();
         self.usage.drop_unneeded(settings);
         if settings.maxmemory == 0 || !self.replica.leads() {
             self.pacing.exempt(0);
@@ -243,7 +243,7 @@ impl Evictor<'_> {
 
     /// Whether this node still leads, with the same limit and policy.
     fn is_current(&self, settings: Settings) -> bool {
-        let now = self.replica.raft.redis_settings().unwrap_or_default();
+        let now = self.replica.raft.redis_settings();
         self.replica.leads()
             && (now.maxmemory, now.policy()) == (settings.maxmemory, settings.policy())
     }

@@ -87,7 +87,6 @@ async fn walk(replica: &Replica, executor: &dyn Executor, disk: &DiskSpace) {
         forget_old_replies(replica, executor).await;
         let mut from = Bytes::new();
         while replica.leads()
-            && replica.raft.redis_settings().is_some()
             && let Some(next) = step(replica, executor, disk, from).await
         {
             from = next;

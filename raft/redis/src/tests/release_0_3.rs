@@ -19,20 +19,9 @@ fn before_0_3() -> Server {
 fn new_commands_and_options_are_errors_without_effect_below_version_9() {
     let mut server = before_0_3();
     for command in NEW_EXAMPLES.lines().map(split) {
-        assert_eq!(
-            table::resolve(&command).unwrap().needed_features(&command),
-            9
-        );
         let outcome = server.call(command.clone());
         assert!(matches!(outcome.reply, Reply::Error(_)), "{command:?}");
         assert_eq!(server.cost.1, 0);
-    }
-    for line in ["xadd x 9 acked delref", "xread streams + 0", "bitop or d s"] {
-        let command = split(line);
-        assert_eq!(
-            table::resolve(&command).unwrap().needed_features(&command),
-            0
-        );
     }
 }
 

@@ -25,7 +25,7 @@ commands! {
         "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
     "bitop" -4 [Write DenyOom] Range(2, -1, 1): Write Read, Log => bitop, "2.6.0"
-        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_comparison(&arguments[1]) };
+        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings.";
     "bitpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
     "setbit" 4 [Write DenyOom] OneKey: ReadWrite, Log => field::setbit, "2.2.0"

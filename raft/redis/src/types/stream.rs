@@ -47,7 +47,7 @@ commands! {
     "xackdel" -6 [Write Fast] OneKey: Write, Log => references::xackdel, "8.2.0"
         "Acknowledges pending entries and removes them from the stream." { rule: Rules::has_reference_policies };
     "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0"
-        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy, option_rule: (Rules::has_stream_producers, add::is_idempotent) };
+        "Appends an entry, and optionally trims the stream." { option_rule: (Rules::has_stream_producers, add::is_idempotent) };
     "xautoclaim" -6 [Write; CollectsReads] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
         "Finds idle pending entries and gives them to a consumer.";
     "xcfgset" -2 [Write Fast] OneKey: Write, Log => idempotence::xcfgset, "8.6.0"
@@ -80,13 +80,13 @@ commands! {
     "xpending" -3 [ReadOnly] OneKey: Read, View => pending::xpending, "5.0.0" "Counts or lists the pending entries of a group.";
     "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Forward), "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
-        "Returns or waits for entries after the given ids." { has_option_of_0_3: read::asks_for_last_entry };
+        "Returns or waits for entries after the given ids.";
     "xreadgroup" -7 [Write Blocking; CollectsReads] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
-        "Delivers new or pending entries to a consumer." { has_option_of_19: read::claims_idle_entries };
+        "Delivers new or pending entries to a consumer.";
     "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Reverse), "5.0.0" "Returns the entries between two ids, newest first.";
     "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";
     "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0"
-        "Removes the oldest entries." { has_option_of_0_3: add::names_policy };
+        "Removes the oldest entries.";
 }
 
 /// The result of OBJECT ENCODING.

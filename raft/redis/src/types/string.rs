@@ -25,7 +25,7 @@ commands! {
     "decrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => add(Sign::Minus), "1.0.0"
         "Subtracts from an integer.";
     "delex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::delex, "8.4.0"
-        "Removes a key if its value or revision meets a condition." { compares_revision: replace::delex_compares_revision };
+        "Removes a key if its value or revision meets a condition.";
     "delifeq" 3 [Write Fast] OneKey: ReadWrite, Log => replace::delifeq, "9.0.0"
         "Removes a string if it equals a value." { rule: Rules::has_delifeq };
     "digest" 2 [ReadOnly Fast] OneKey: Read, View => digest, "8.4.0" "Returns the XXH3 hash of a string.";
@@ -53,7 +53,7 @@ commands! {
     "psetex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Millis))) => replace::setex(TimeForm::Millis), "2.6.0"
         "Stores a string with a TTL in milliseconds.";
     "set" -3 [Write DenyOom; ReadsIfComparing] OneKey: Write, Opcode(Key(KeyOpcode::Set)) => replace::set, "1.0.0"
-        "Stores a string, with an optional condition and TTL." { compares_revision: replace::set_compares_revision };
+        "Stores a string, with an optional condition and TTL.";
     "setex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Seconds))) => replace::setex(TimeForm::Seconds), "2.0.0"
         "Stores a string with a TTL in seconds.";
     "setnx" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::SetIfAbsent)) => replace::msetnx, "1.0.0"

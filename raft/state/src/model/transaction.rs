@@ -192,7 +192,7 @@ impl TransactionReply {
         Self {
             bytes: BytesMut::from(&[u8::from(holds)][..]),
             values_bytes_max: VALUE_BYTES_MAX,
-            value_bytes_max: crate::features::value_bytes_max(rules.version()),
+            value_bytes_max: crate::features::value_bytes_max(rules),
         }
     }
 

@@ -19,7 +19,7 @@ use kelp_redis::{
 use kelp_storage::{Cached, RangeIterator, ReadView, StorageError};
 
 use super::StateView;
-use super::redis::{rules_of_reads, run_or_roll_back};
+use super::redis::run_or_roll_back;
 use crate::shard::SlotGuard;
 
 /// The work budget: a few thousand elements or 400 pages, which take about a millisecond.
@@ -103,7 +103,7 @@ impl StateView {
             let mut environment = self.environment(time, seed);
             environment.work_max = WORK_MAX;
             Context::new(&store, overlay, environment, database)
-                .with_rules(rules_of_reads(rules))
+                .with_rules(rules)
                 .read(call, output)
         }));
         overlay.roll_back();
@@ -147,8 +147,8 @@ impl StateView {
             (environment.settings, environment.is_replicated) = (settings, true);
         }
         let mut outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
-            let context = context.with_rules(rules_of_reads(rules));
             context
+.with_rules(rules)
                 .with_free_cached_work()
                 .with_slot_check(slots.as_ref())
                 .execute_as(call.request, call.rights)

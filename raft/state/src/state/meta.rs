@@ -188,7 +188,7 @@ impl Limits {
     /// The longest value under `rules`.
     pub(crate) fn value_bytes_max_at(self, rules: Rules) -> usize {
         match self.value_bytes_max as usize {
-            VALUE_BYTES_MAX => crate::features::value_bytes_max(rules.version()),
+            VALUE_BYTES_MAX => crate::features::value_bytes_max(rules),
             set_by_cluster => set_by_cluster,
         }
     }

@@ -15,7 +15,6 @@ use kelp_redis::{
 use kelp_storage::{Cached, ConsecutiveKeys, ReadView, StorageError};
 
 use super::{StateError, StateView};
-use crate::features::OWN_COMMANDS_FEATURES;
 use crate::model::{DecodeError, ReplicatedTime};
 use crate::shard::SlotGuard;
 
@@ -122,7 +121,7 @@ impl<'a> RedisView<'a> {
 
     /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
-        let rules = rules_of_reads(self.state.rules()?);
+        let rules = self.state.rules()?;
         let slots = self.slot_guard.and_then(SlotGuard::begin);
         let mut outcome = run_or_roll_back(
             &self.store,
@@ -199,16 +198,6 @@ impl<'a> RedisView<'a> {
         read: impl FnOnce(&dyn Store) -> kelp_redis::Result<T>,
     ) -> Result<T, StateError> {
         read(&self.store).map_err(|error| self.store.cause_of(&error))
-    }
-}
-
-/// The rules by which requests run on a view of a state that has `rules`.
-pub(super) fn rules_of_reads(rules: Rules) -> Rules {
-    if rules.has_redis() {
-        rules
-    } else {
-        // A new cluster is about to be raised, and its writes wait for that.
-        Rules::at(OWN_COMMANDS_FEATURES)
     }
 }
 

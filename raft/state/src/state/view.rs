@@ -366,7 +366,7 @@ impl StateView {
     }
 
     /// The rules of the group's feature version.
-    pub(crate) fn rules(&self) -> Result<Rules, StateError> {
+    pub fn rules(&self) -> Result<Rules, StateError> {
         let version = self.meta(MetaKey::FeatureVersion, |value| decode_features(value))?;
         Ok(version.map_or(Rules::FIRST, Rules::at))
     }

@@ -157,9 +157,6 @@ fn check_set_aside(pod: &Pod, node: &Target, standing: &NodeStanding) -> Result<
         return Ok(());
     };
     let cause = match volume::position(aside.path()) {
-        _ if standing.shard.is_none() => {
-            "the node that has answered runs an older release".to_owned()
-        }
         Ok(position) => {
             let request = AccessRequest::Relate {
                 position: position.encode().into(),
@@ -189,12 +186,11 @@ fn ask_own_shard(pod: &Pod, nodes: &Target, id: u16) -> Result<(NodeStanding, Ta
         let mut node = nodes.clone();
         node.endpoints = vec![endpoint.clone()];
         let (standing, _) = call::<NodeStanding>(&node, &AccessRequest::Standing { id }).await?;
-        match standing.shard {
-            Some(other) if !standing.may_be_of(pod.shard) => Err(Failure::unavailable(format!(
-                "{endpoint} leads to shard {other}"
-            ))),
-            _ => Ok((standing, node)),
+        if !standing.is_of(pod.shard) {
+            let text = format!("{endpoint} leads to shard {}", standing.shard);
+            return Err(Failure::unavailable(text));
         }
+        Ok((standing, node))
     };
     block_on(async {
         let mut answers: FuturesUnordered<_> = nodes.endpoints.iter().map(ask).collect();

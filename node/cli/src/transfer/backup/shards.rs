@@ -78,7 +78,7 @@ pub(in crate::transfer) async fn find(target: &Target) -> Result<Routing, Failur
                 Err(Failure::from(&error))
             }
             // The copy gets the same refusal, and explains it. No node gives a shard as a whole cluster.
-            asked => Ok(asked.ok().flatten()),
+            asked => Ok(asked.ok()),
         }
     };
     Routing::find_by(target, &ask).await

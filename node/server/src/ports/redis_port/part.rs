@@ -220,7 +220,7 @@ impl Part<'_> {
 
     async fn read(&self, UserView { view, rights }: UserView, command: &Command) -> Result<Bytes> {
         let (raft, call) = (&self.port.replica.raft, self.call());
-        let eviction = raft.redis_settings().unwrap_or_default().eviction_order();
+        let eviction = raft.redis_settings().eviction_order();
         if eviction.is_some() && !command.is(Property::NeverTouches) {
             command
                 .keys_of(&self.query.words)

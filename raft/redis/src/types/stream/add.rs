@@ -7,7 +7,7 @@ use super::record::Stream;
 use super::trim::Trim;
 use super::unsigned;
 use crate::arguments::is;
-use crate::{Class, Context, Error, RELEASE_0_3_FEATURES, Reply, Result, Rules, StreamId};
+use crate::{Class, Context, Error, Reply, Result, Rules, StreamId};
 
 pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let key = &arguments[1];
@@ -51,12 +51,6 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
         context.notify(Class::Stream, "xtrim", key);
     }
     Ok(id.reply())
-}
-
-/// Whether an XADD or XTRIM has the option KEEPREF, DELREF or ACKED.
-pub(super) fn names_policy(arguments: &[Bytes]) -> bool {
-    Options::parse(arguments, Rules::at(RELEASE_0_3_FEATURES))
-        .is_ok_and(|(options, _)| options.trim.policy.is_some())
 }
 
 /// Whether an XADD has the option IDMP or IDMPAUTO.

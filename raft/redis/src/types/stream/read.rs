@@ -104,11 +104,6 @@ pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     })
 }
 
-/// Whether a command is an XREADGROUP with CLAIM.
-pub(super) fn claims_idle_entries(command: &[Bytes]) -> bool {
-    claim_position(command).is_some()
-}
-
 /// The command with an unknown word in the place of CLAIM, if it is or wraps a call with that option.
 pub(crate) fn without_claim_option(command: &[Bytes]) -> Option<Vec<Bytes>> {
     let (_, inner) = Command::resolve_any(command).ok()?.innermost(command);
@@ -135,12 +130,6 @@ fn option_position(arguments: &[Bytes], option: &str) -> Option<usize> {
             _ => return None,
         };
     }
-}
-
-/// Whether one of the ids of an XREAD is `+`.
-pub(super) fn asks_for_last_entry(arguments: &[Bytes]) -> bool {
-    let mut ids = arguments.iter().rev().take(key_positions(arguments).len());
-    ids.any(|id| id == "+")
 }
 
 /// The entries for each key that is part of the reply.

@@ -21,11 +21,7 @@ pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Repl
     options.store(context, arguments, &arguments[2])
 }
 
-pub(super) fn set_compares_revision(arguments: &[Bytes]) -> bool {
-    Options::of_set(slices(&arguments[3..])).is_ok_and(|options| options.compares_revision())
-}
-
-pub(super) fn delex_compares_revision(arguments: &[Bytes]) -> bool {
+fn delex_compares_revision(arguments: &[Bytes]) -> bool {
     matches!(arguments, [_, _, word, _] if Condition::named(word) == Some(Condition::Revision))
 }
 

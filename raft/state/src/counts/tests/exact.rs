@@ -253,12 +253,12 @@ proptest! {
 
 #[test]
 fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
-    let walk = |features| {
+    let walk = |head_bytes| {
         let mut state = Counted::new();
         state
             .state
             .database
-            .index_value_heads(crate::indexed_head_bytes(features));
+            .index_value_heads(head_bytes);
         let value = "v".repeat(6_000);
         for number in 0..30 {
             let ttl = ["", " px 5", " px 5000"][number % 3];
@@ -291,8 +291,8 @@ fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
         counts
     };
     let [old, new] = [
-        last_without(Rules::indexes_value_heads),
-        first_with(Rules::indexes_value_heads),
+        0,
+        crate::INDEXED_HEAD_BYTES,
     ]
     .map(walk);
     assert!(

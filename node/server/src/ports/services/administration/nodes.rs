@@ -55,7 +55,7 @@ pub(super) async fn standing(access: &Access, id: u16) -> Result<NodeStanding, A
             boot: view.progress_of(node)?.map_or(0, |known| known.boot.get()),
             term: status.term.get(),
             leader,
-            shard: Some(raft.group().get()),
+            shard: raft.group().get(),
         })
     };
     read().map_err(|error| unavailable(&error))

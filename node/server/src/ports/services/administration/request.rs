@@ -184,22 +184,20 @@ pub struct NodeStanding {
     pub term: u64,
     /// The leader of that term.
     pub leader: u16,
-    /// The shard that has answered. Absent before release 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shard: Option<u32>,
+    /// The shard that has answered.
+    pub shard: u32,
 }
 
 impl NodeStanding {
-    /// Whether it may be the answer of `shard`. The name of a pod can still lead to its former
+    /// Whether it is the answer of `shard`. The name of a pod can still lead to its former
     /// address, which a pod of another shard has now.
-    pub fn may_be_of(&self, shard: u32) -> bool {
-        self.shard.is_none_or(|own| own == shard) || mutant!("standing_of_any_shard")
+    pub fn is_of(&self, shard: u32) -> bool {
+        self.shard == shard || mutant!("standing_of_any_shard")
     }
 
     /// Whether `shard` has known this very directory, and has removed its node.
     pub fn has_removed(&self, shard: u32, directory: DatabaseId) -> bool {
-        let is_own = self.shard.is_some() && self.may_be_of(shard);
-        is_own && !self.is_member && self.directory == Some(*directory.as_bytes())
+        self.is_of(shard) && !self.is_member && self.directory == Some(*directory.as_bytes())
     }
 }
 

@@ -20,25 +20,17 @@ pub struct RemoteCopy<'a> {
 }
 
 impl<'a> RemoteCopy<'a> {
-    /// The map of the node of `client`; `None` if it is too old to have one.
-    pub async fn shards(client: &Client) -> Result<Option<ShardsReport>, TakeError> {
-        let json = if_known(request(client, CopyStep::Shards).await)?;
-        let decoded = json.map(|json| serde_json::from_slice(&json)).transpose();
-        decoded.map_err(|_| TakeError::NotUnderstood("the map of the shards"))
+    /// The map of the node of `client`.
+    pub async fn shards(client: &Client) -> Result<ShardsReport, TakeError> {
+        let json = request(client, CopyStep::Shards).await?;
+        serde_json::from_slice(&json).map_err(|_| TakeError::NotUnderstood("the map of the shards"))
     }
 
     /// Pins the state of the single node of `client`.
     pub async fn begin(client: &'a Client, wanted: Wanted) -> Result<Self, TakeError> {
         let answer = match wanted.stale {
-            _ if wanted.part.is_some() => {
-                Some(request(client, CopyStep::BeginShard(wanted)).await?)
-            }
-            Some(step) => if_known(request(client, step).await)?,
-            None => None,
-        };
-        // The ordinary backup of an older node is no older than allowed.
-        let answer = match answer {
-            Some(answer) => answer,
+            _ if wanted.part.is_some() => request(client, CopyStep::BeginShard(wanted)).await?,
+            Some(step) => request(client, step).await?,
             None => request(client, BackupStep::Begin).await?,
         };
         let (copy, backup) = decode_begun(answer)?;

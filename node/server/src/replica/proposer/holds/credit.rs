@@ -8,7 +8,7 @@ use kelp_admin::lock::lock;
 use kelp_redis::HELD_BYTES_MAX;
 use kelp_redis::eviction::usual_result_bytes;
 use kelp_seams::Monotonic;
-use kelp_state::{COSTS_FEATURES, EXACT_FEATURES};
+use kelp_state::EXACT_FEATURES;
 
 use super::Holds;
 use super::account::{Credit, Signals};
@@ -145,16 +145,11 @@ impl Pacer {
     /// `None` if writes are not paced.
     fn credit_of(&mut self, replica: &Replica, applied_bytes: u64) -> Option<Credit> {
         let raft = &replica.raft;
-        let settings = raft.redis_settings()?;
+        let settings = raft.redis_settings();
         let limit = settings.maxmemory;
         let evicts = !settings.is_full && settings.eviction_order().is_some();
-        // An older leader does not report what it cannot evict, or starts OOM only after a measurement.
-        let needed = if evicts {
-            COSTS_FEATURES
-        } else {
-            EXACT_FEATURES
-        };
-        if limit == 0 || raft.features() < needed {
+        // A leader of 0.4.0 starts OOM only after a measurement.
+        if limit == 0 || (!evicts && raft.features() < EXACT_FEATURES) {
             return None;
         }
         let estimate = raft.counts().estimate(raft.now());

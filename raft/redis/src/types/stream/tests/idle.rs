@@ -110,13 +110,6 @@ fn the_index_has_the_documented_format() {
 #[test]
 fn below_its_feature_version_it_is_a_syntax_error_whatever_its_keys() {
     let plain = "xreadgroup group g c claim 1 streams a b > >";
-    let needed = |line| {
-        table::resolve(&split(line))
-            .unwrap()
-            .needed_features(&split(line))
-    };
-    assert_eq!(needed(plain), first_with(Rules::claims_idle_entries));
-    assert_eq!(needed("xreadgroup group claim claim streams claim >"), 0);
     let script = format!("eval 'return redis.call(unpack(ARGV))' 0 {plain}");
     let mut rights = Rights::none("u");
     rights.apply(b"+@all").unwrap();
