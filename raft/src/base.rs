@@ -2,9 +2,9 @@
 
 pub(crate) mod codec;
 pub(crate) mod error;
+pub(crate) mod large_copy;
 pub(crate) mod lock;
 pub(crate) mod payload;
-pub(crate) mod task;
 pub(crate) mod ticks;
 pub(crate) mod timing;
 pub(crate) mod type_config;

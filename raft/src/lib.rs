@@ -59,7 +59,7 @@ pub use applier::integrity::RangeHash;
 pub use applier::observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 pub use applier::write_volume::WriteVolume;
 pub use base::error::{ProposeError, RaftError, ReadError, StartError};
-pub use base::task::copy_step;
+pub use base::large_copy::copy_step;
 pub use base::ticks::Ticks;
 pub use base::timing::Timing;
 pub use log::sync_mode::{SyncMode, SyncModeError};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::{Clock, ColdSort, Executor, Rng};
+use kelp_seams::{Clock, Executor, Rng};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{GroupId, Revision};
 use kelp_storage::{BackupFile, Seams};
@@ -142,7 +142,7 @@ impl Repository {
         let mut names: Vec<_> = objects
             .filter_map(|object| GenerationName::parse(&object.name))
             .collect();
-        names.cold_sort();
+        names.sort();
         Ok(names)
     }
 

@@ -6,7 +6,5 @@ pub(crate) mod descriptors;
 pub(crate) mod events;
 pub(crate) mod memory_plan;
 pub(crate) mod read_threads;
-pub(crate) mod small_map;
 pub(crate) mod source;
-pub(crate) mod task;
 pub(crate) mod wrong_port;

@@ -9,7 +9,6 @@ mod tally;
 mod tests;
 
 use bytes::{Buf, BufMut, Bytes};
-use kelp_seams::ColdSort;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::arguments::{integer, is, keyword};
@@ -243,7 +242,7 @@ fn save_directory(context: &mut Context<'_>, mut nodes: Vec<Listed>) -> Result<(
     if nodes.is_empty() {
         return context.delete(directory_key());
     }
-    nodes.cold_sort_by_key(|listed| listed.node);
+    nodes.sort_by_key(|listed| listed.node);
     let mut row = vec![VERSION];
     for listed in nodes {
         row.put_u16(listed.node);

@@ -10,15 +10,13 @@ use std::fmt::Write;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    Context, Error, Reply, Result,
-    Rules, acl, cluster, connection, eviction, keys, own, pubsub, rdb, script, sentinel, server,
-    sort, types,
+    Context, Error, Reply, Result, Rules, acl, cluster, connection, eviction, keys, own, pubsub,
+    rdb, script, sentinel, server, sort, types,
 };
 
 pub(crate) use rows::commands;
@@ -232,7 +230,7 @@ impl Command {
     pub fn all() -> &'static [Self] {
         static ALL: LazyLock<Vec<Command>> = LazyLock::new(|| {
             let mut all = PARTS.concat();
-            all.cold_sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
+            all.sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
             for (index, command) in all.iter_mut().enumerate() {
                 command.spec.index = index;
                 command.is_subcommand = command.name.contains('|');

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_seams::ColdCollect;
 use kelp_state::{BLANK, MembershipPayload};
 
 use crate::base::codec::CodecError;
@@ -57,7 +56,7 @@ fn payload_of(membership: &Membership) -> MembershipPayload {
     });
     MembershipPayload {
         voters: voter_sets(membership),
-        members: members.cold_collect(),
+        members: members.collect(),
     }
 }
 
@@ -67,7 +66,7 @@ fn membership_of(payload: MembershipPayload) -> Result<Membership, CodecError> {
     let members = payload.members.into_iter();
     let nodes: BTreeMap<_, _> = members
         .map(|(id, member)| (raft_node(id), MemberNode::from(member)))
-        .cold_collect();
+        .collect();
     Membership::new(voters.collect(), nodes).map_err(|_| CodecError::undefined("membership", 0_u8))
 }
 

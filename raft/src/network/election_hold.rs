@@ -12,7 +12,6 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::base::error::StartError;
-use crate::base::task;
 use crate::base::type_config::{Membership, Vote, raft_node, term_of};
 use crate::log::awaited_leader::AwaitedLeader;
 use crate::snapshot::state_machine::OpenRaft;
@@ -70,7 +69,7 @@ impl ElectionHold {
                 "this node once was the only voter, and waits for the newer log; \
                  if all other members are lost, see kelp recover"
             );
-            task::spawn(Arc::clone(self).release());
+            tokio::spawn(Arc::clone(self).release());
         }
         *awaited = (*awaited).max(Some(term));
     }

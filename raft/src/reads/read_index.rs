@@ -32,7 +32,6 @@ use tokio::time::Instant;
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
-use crate::base::task;
 use crate::base::type_config::{LogId, Vote, node_of};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
@@ -165,7 +164,7 @@ impl ReadIndex {
         let (sender, receiver) = oneshot::channel();
         if self.rounds(side).join(sender) {
             let this = Arc::clone(self);
-            task::spawn(async move { this.run(side).await });
+            tokio::spawn(async move { this.run(side).await });
         }
         receiver
     }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kelp_seams::ColdSort;
 use kelp_state::{LogIndex, Member, NodeId, STRING_BYTES_MAX};
 use openraft::ChangeMembers;
 use openraft::Instant;
@@ -146,7 +145,7 @@ impl Raft {
         let others = others.filter(|(node, member)| member.voter && **node != status.node);
         let mut voters: Vec<NodeId> = others.map(|(node, _)| *node).collect();
         let log_of = |node: &NodeId| status.replication.get(node).copied().flatten();
-        voters.cold_sort_by_key(|node| std::cmp::Reverse(log_of(node)));
+        voters.sort_by_key(|node| std::cmp::Reverse(log_of(node)));
         let mut refusal = RaftError::Invalid("there is no other voter".to_owned());
         for voter in voters {
             match self.transfer_leader(voter).await {

@@ -16,10 +16,9 @@ use kelp_state::access::{
 };
 use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
-    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EpochRow,
-    GroupId, KnownFeatures, Member, MembershipRecord, MetaKey, NodeId, Revision, StateError,
-    StateKey, StateReader, StateView, UnknownFeatures, cluster_ranges, encode_newest_node,
-    encode_revision_base,
+    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EpochRow, GroupId, KnownFeatures,
+    Member, MembershipRecord, MetaKey, NodeId, Revision, StateError, StateKey, StateReader,
+    StateView, UnknownFeatures, cluster_ranges, encode_newest_node, encode_revision_base,
 };
 use kelp_storage::raft::{EntryTerm, LogIndex, LogNumber, LogPosition, StagedVersion};
 use kelp_storage::{

@@ -20,7 +20,6 @@ use super::owner::bind_owner;
 use super::{Inner, Raft, shard};
 use crate::applier::Unflushed;
 use crate::base::error::StartError;
-use crate::base::task;
 use crate::base::ticks::Ticks;
 use crate::base::type_config::{TypeConfig, raft_node};
 use crate::log::backlog::Backlog;
@@ -148,7 +147,7 @@ impl Raft {
             progress: progress.clone(),
             status_changes: status_changes.clone(),
         };
-        task::spawn(retention.run());
+        tokio::spawn(retention.run());
         let inner = Arc::new(Inner {
             raft,
             links,
@@ -182,20 +181,20 @@ impl Raft {
     /// Starts the tasks that use the whole replica.
     fn with_tasks(self) -> Self {
         if self.shard_state().is_some_and(|state| state.is_undecided()) {
-            task::spawn(self.clone().campaign());
+            tokio::spawn(self.clone().campaign());
         }
-        task::spawn(Arc::clone(&self.inner.server.failover).run(self.status_watch()));
+        tokio::spawn(Arc::clone(&self.inner.server.failover).run(self.status_watch()));
         let (raft, interval) = (self.inner.raft.clone(), self.inner.links.timing.heartbeat);
-        task::spawn(heartbeat::run(
+        tokio::spawn(heartbeat::run(
             raft,
             self.ticks(),
             interval,
             self.status_watch(),
         ));
-        task::spawn(upkeep::run(self.clone()));
+        tokio::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
-        task::spawn(Arc::clone(&time).poll_voters());
-        task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
+        tokio::spawn(Arc::clone(&time).poll_voters());
+        tokio::spawn(clocks::follow_leader(reads, time, self.status_watch()));
         self
     }
 }
@@ -283,7 +282,7 @@ fn watch_status(raft: &OpenRaft) -> watch::Receiver<u64> {
         (metrics.vote, metrics.state, metrics.current_leader, members)
     };
     let mut known = status_of(&metrics.borrow_watched());
-    task::spawn(async move {
+    tokio::spawn(async move {
         while metrics.changed().await.is_ok() {
             let status = status_of(&metrics.borrow_watched());
             if std::mem::replace(&mut known, status) != status {

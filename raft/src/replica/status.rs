@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kelp_seams::{ColdCollect, Monotonic};
+use kelp_seams::Monotonic;
 use kelp_state::{LogIndex, Member, NodeId, Term, UnknownFeatures};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
@@ -180,7 +180,7 @@ impl Raft {
             members_are_changing: is_joint(&metrics.membership_config),
             replication: replication
                 .map(|(peer, id)| (node_of(peer), id.map(index_of)))
-                .cold_collect(),
+                .collect(),
             snapshots,
         }
     }
@@ -296,7 +296,7 @@ fn members(stored: &StoredMembership) -> BTreeMap<NodeId, Member> {
     let configs = stored.membership().get_joint_config();
     let votes = |id: &u64| configs.iter().any(|voters| voters.contains(id));
     let member = |(id, node): (&u64, &MemberNode)| (node_of(*id), node.member(votes(id)));
-    stored.nodes().map(member).cold_collect()
+    stored.nodes().map(member).collect()
 }
 
 fn is_joint(stored: &StoredMembership) -> bool {

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kelp_seams::{ColdCollect, mutant};
+use kelp_seams::mutant;
 use kelp_state::shard::{FIRST_SHARD, ShardCommand};
 use kelp_state::{
     ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, Revision, StateError, StateReader,
@@ -108,7 +108,7 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
         cluster,
         last,
         committed: log.committed().map(|committed| committed.index),
-        members: members.cold_collect(),
+        members: members.collect(),
     })
 }
 

@@ -14,7 +14,7 @@ use kelp_seams::WallMillis;
 use kelp_state::{GroupId, NodeId};
 
 use crate::base::codec::{Codec, CodecError, Reader};
-use crate::base::task::copy_step;
+use crate::base::large_copy::copy_step;
 use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 
 pub(crate) use append::AppendReply;

@@ -28,7 +28,6 @@ use super::progress::Progress;
 use super::shipping::{GRACE_PERIOD, SnapshotCounters};
 use super::{Image, Shipping, Snapshot, read_meta};
 use crate::base::error::chain;
-use crate::base::task;
 use crate::base::type_config::Vote;
 use crate::rpc::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
 use crate::snapshot::state_machine::OpenRaft;
@@ -178,7 +177,7 @@ impl Receiver {
                     stage: Stage::Receiving(Arc::new(std::sync::Mutex::new(Some(staging)))),
                     heard: self.parts.clock.monotonic(),
                 });
-                task::spawn(drop_when_idle(Arc::downgrade(&self)));
+                tokio::spawn(drop_when_idle(Arc::downgrade(&self)));
             }
         }
         let running = incoming.as_mut().expect("it runs or was just started");
@@ -283,7 +282,7 @@ impl Receiver {
                     running.stage = Stage::Finishing(outcome.clone());
                     let (vote, meta) = (running.identity.vote, running.identity.meta.clone());
                     let this = Arc::clone(&self);
-                    task::spawn(async move { this.install(staging, vote, meta, sender).await });
+                    tokio::spawn(async move { this.install(staging, vote, meta, sender).await });
                     outcome
                 }
             }

@@ -46,7 +46,9 @@ pub use counts::{
     AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, IndexSample, KeyScope, KeySize,
     PrefixSize, Sizes, SlotCounts, StateCounts, UsageDeadlines, UsageScope,
 };
-pub use features::{EXACT_FEATURES, KnownFeatures, MIGRATION_FEATURES, RAISED_BASE_MAX, UnknownFeatures};
+pub use features::{
+    EXACT_FEATURES, KnownFeatures, MIGRATION_FEATURES, RAISED_BASE_MAX, UnknownFeatures,
+};
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_seams::{ColdCollect, mutant};
+use kelp_seams::mutant;
 
 use crate::access::{ACCESS, AuditRecord};
 use crate::model::{ChainHash, ClusterId, GroupId, Revision};
@@ -81,13 +81,13 @@ impl Lineage {
         let records = state.audit_records(0, usize::MAX)?.into_iter();
         let rows: Vec<_> = EpochRow::all(state.engine()).collect::<Result<_, _>>()?;
         Ok(Self {
-            audit_records: records.map(|record| (record.number, record)).cold_collect(),
+            audit_records: records.map(|record| (record.number, record)).collect(),
             has_all_epochs: rows.last().is_none_or(|oldest| oldest.number == 0),
             epochs: rows
                 .iter()
                 .rev()
                 .map(|row| (row.epoch.first, row.epoch))
-                .cold_collect(),
+                .collect(),
             ..Position::of(cluster, state)?.into()
         })
     }
@@ -188,16 +188,16 @@ impl From<Position> for Lineage {
                 .chain
                 .into_iter()
                 .map(|chain| (end.revision, chain))
-                .cold_collect(),
+                .collect(),
             audit_records: newest
                 .into_iter()
                 .map(|record| (record.number, record))
-                .cold_collect(),
+                .collect(),
             epochs: end
                 .epoch
                 .into_iter()
                 .map(|epoch| (epoch.first, epoch))
-                .cold_collect(),
+                .collect(),
             has_all_epochs: end.epoch.is_none() && end.applied.is_some(),
             end,
         }

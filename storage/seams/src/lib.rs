@@ -12,7 +12,6 @@
 
 mod blocking;
 mod clock;
-mod cold;
 mod executor;
 mod mutants;
 mod rng;
@@ -23,7 +22,6 @@ mod threads;
 pub use blocking::{Blocking, WorkLost, blocking};
 pub use clock::{Boottime, Clock, MachineBoot, ManualClock, Monotonic, SystemClock, WallMillis};
 #[doc(hidden)]
-pub use cold::{ColdCollect, ColdSort};
 pub use executor::{BlockingWork, Completion, Executor, Job, JobControl, JobHandle, Next, Step};
 pub use mutants::{MUTANT_NAMES, MUTANT_VARIABLE, chosen_mutant, is_mutant};
 pub use rng::{OsRng, Rng, SeededRng};

@@ -9,8 +9,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_seams::ColdSort;
-
 use crate::base::error::{OpenError, StorageError};
 use crate::database::open::replay::Replayed;
 use crate::disk::file_number::FileNumber;
@@ -292,7 +290,7 @@ impl Inspection {
         let names = self.vfs.list(&self.directory);
         let mut names = names.map_err(OpenError::io("list", &self.directory))?;
         names.retain(|name| number(name).is_some());
-        names.cold_sort_by_key(|name| number(name));
+        names.sort_by_key(|name| number(name));
         Ok(names)
     }
 }

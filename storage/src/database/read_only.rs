@@ -10,8 +10,6 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::ColdCollect;
-
 pub use self::refresher::Refresher;
 use self::tail::DatabaseTail;
 use super::open::{Votes, check, refuse_locked, require_database};
@@ -132,7 +130,7 @@ impl ReadOnlyDatabase {
         let flushed = catalog.keyspaces();
         let mut views: BTreeMap<_, _> = flushed
             .map(|(name, version)| (name, ReadView::of_version(version)))
-            .cold_collect();
+            .collect();
         for ReplayedKeyspace { name, sources } in keyspaces.into_keyspaces() {
             let last = sources.active().published();
             let view = ReadView::new(Arc::new(sources), last).at_time(now);

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::ColdCollect;
-
 use super::seams::Standby;
 use super::{Compaction, DatabaseOptions, Scrub, Seams, Shared};
 use crate::base::metrics::Counters;
@@ -73,7 +71,7 @@ pub(super) fn start(
         next_sequence: recovery.next_sequence(),
         heads: heads
             .map(|(number, state)| (*number, state.to_head()))
-            .cold_collect(),
+            .collect(),
         keyspaces: replayed.marks(),
     };
     let wal = wal(directory, &options, &seams, start, recovery.files, &damage);
@@ -320,5 +318,5 @@ fn shared_logs(
         let log = LogShared::new(number, state, Arc::clone(wal), options.hot_tail_bytes);
         (number, Arc::new(log))
     });
-    shared.cold_collect()
+    shared.collect()
 }

@@ -6,8 +6,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use kelp_seams::ColdCollect;
-
 use super::{LogNumber, LogPosition, LogState};
 use crate::base::ids::LogIndex;
 use crate::log::wal::queue::RecordLocation;
@@ -34,14 +32,14 @@ impl ReplayLogs {
         self.logs
             .into_iter()
             .map(|(number, log)| (number, log.state))
-            .cold_collect()
+            .collect()
     }
 
     /// The votes of all logs that have one, in the order of their numbers.
     pub(crate) fn votes(&self) -> Vec<(LogNumber, StoredVote)> {
         let votes = self.logs.iter();
         let votes = votes.filter_map(|(number, log)| Some((*number, log.state.vote.clone()?)));
-        votes.cold_collect()
+        votes.collect()
     }
 
     /// Creates an empty log for each of `votes` whose log was not replayed.

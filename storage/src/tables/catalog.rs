@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::{ColdSort, Completion, WallMillis};
+use kelp_seams::{Completion, WallMillis};
 
 use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::base::event::Events;
@@ -257,7 +257,7 @@ impl Catalog {
                 let store = version.store().map(|store| store.file().number());
                 numbers.extend(tables.chain(store).map(|number| (number, *id)));
             }
-            numbers.cold_sort_by(|left, right| right.cmp(left));
+            numbers.sort_by(|left, right| right.cmp(left));
             numbers
         })
     }

@@ -15,7 +15,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock, Weak};
 
-use kelp_seams::{ColdSort, Executor, Job, JobHandle, Next, Step};
+use kelp_seams::{Executor, Job, JobHandle, Next, Step};
 
 use crate::base::sync::{Mutex, lock};
 
@@ -153,7 +153,7 @@ impl<P: Part> Parts<P> {
                 Outcome::Waiting
             });
         }
-        state.done.cold_sort_by_key(|(position, _)| *position);
+        state.done.sort_by_key(|(position, _)| *position);
         let done = state.done.drain(..);
         Ok(Outcome::Done(done.map(|(_, part)| part).collect()))
     }

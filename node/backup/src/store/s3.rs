@@ -15,7 +15,6 @@ mod xml;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 use md5::{Digest as _, Md5};
 use rusty_s3::Bucket;
 
@@ -147,7 +146,7 @@ impl BlockingStore for S3 {
             // A page may be short, or empty, and still not be the last.
             let Some(next) = page.next else {
                 // Not every kind of bucket lists in order.
-                objects.cold_sort_by(|one, other| one.name.cmp(&other.name));
+                objects.sort_by(|one, other| one.name.cmp(&other.name));
                 return Ok(objects);
             };
             if token.replace(next.clone()) == Some(next) || objects.len() > LISTED_COUNT_MAX {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
-use kelp_seams::ColdSort;
 use kelp_state::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
 use kelp_state::shard::{FIRST_SHARD, SharedTable};
 use kelp_state::{Command, EXACT_FEATURES, MIGRATION_FEATURES, Operation, ReplyStatus};
@@ -301,7 +300,7 @@ impl Access {
         let existing = |table: &AccessTable| {
             let mut existing = names.to_vec();
             existing.retain(|name| table.user(name).is_some());
-            existing.cold_sort();
+            existing.sort();
             existing.dedup();
             existing
         };

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_state::access::{Credential, User};
@@ -15,7 +16,6 @@ use kelp_state::{GroupId, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
-use crate::base::task;
 use crate::replica::discovery::Addresses;
 use crate::replica::leadership::LeaderLocation;
 use message::Reply;
@@ -82,7 +82,7 @@ impl Access {
             let applied = timeout(CONFIRM_FULLY, self.wait_for_revision(node, revision));
             applied.await.is_err().then_some(node)
         });
-        task::join_few(late).await.into_iter().flatten().collect()
+        join_all(late).await.into_iter().flatten().collect()
     }
 
     async fn wait_for_revision(&self, node: NodeId, revision: u64) {
@@ -130,7 +130,7 @@ impl Access {
                 links.suggest(node, seed);
             }
         });
-        task::join_few(identified).await;
+        join_all(identified).await;
     }
 
     async fn query_member(

@@ -1,5 +1,6 @@
 //! Counts logins and refused requests, and logs the refusals: one line per reason and source a minute.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_admin::lock::lock;
@@ -9,7 +10,6 @@ use kelp_state::access::{AccessTable, Credential, User};
 
 use super::logins::Source;
 use super::{Access, AccessRefusal, Peer};
-use crate::base::small_map::SmallMap;
 use crate::observe::LoginOutcome;
 
 /// The time between two lines about one reason and source.
@@ -23,7 +23,7 @@ type Topic = (Source, Option<LoginOutcome>);
 
 /// The time of the last line about each topic.
 #[derive(Default)]
-pub(super) struct RefusalLines(SmallMap<Topic, Monotonic>);
+pub(super) struct RefusalLines(BTreeMap<Topic, Monotonic>);
 
 impl RefusalLines {
     fn permits(&mut self, topic: Topic, now: Monotonic) -> bool {

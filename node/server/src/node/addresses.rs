@@ -11,7 +11,6 @@ use kelp_wire::Status;
 
 use super::NodeOptions;
 use super::startup::StartedParts;
-use crate::base::small_map::SmallMap;
 use crate::peer::PeerLinks;
 use crate::ports::services::members::{
     ChangeRequest, MemberService, RequestedChange, RequestedMember,
@@ -29,7 +28,7 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// address of a `named` member has priority until its address in the log changes. Both are tried.
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
     let (mut changes, mut shards) = (raft.status_watch(), raft.shard_watch());
-    let mut last_set: SmallMap<NodeId, String> = SmallMap::new();
+    let mut last_set: BTreeMap<NodeId, String> = BTreeMap::new();
     let mut redial_tick = raft.ticks().interval(REDIAL_INTERVAL);
     loop {
         let (members, nodes) = (raft.status().members, all_nodes(&raft));

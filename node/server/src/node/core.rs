@@ -30,7 +30,6 @@ use super::{
     GROUP, IDENTITY_FILE, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError,
     addresses, write_failure,
 };
-use crate::base::task;
 use crate::observe::{MemoryMetrics, log_leaders};
 use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
@@ -280,7 +279,7 @@ impl Core {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> JoinHandle<()> {
-        let (raft, task) = (self.replica.raft.clone(), task::boxed(task));
+        let raft = self.replica.raft.clone();
         self.vitals.spawn(name, async move {
             if raft.wait_until_serving().await {
                 task.await;
@@ -369,7 +368,7 @@ impl Core {
         // Not a vital task: an external datagram must not be able to stop the node.
         let own = options.node;
         let gate = Arc::clone(&self.gate);
-        let heartbeats = task::spawn(async move {
+        let heartbeats = tokio::spawn(async move {
             // Heartbeats carry the boot number, which is durable only once the gate is open.
             gate.opened().await;
             tokio::join!(heartbeats.run(), watch_clocks(&heartbeats, own));

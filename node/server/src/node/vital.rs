@@ -2,12 +2,10 @@
 
 use std::future::Future;
 
-use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::base::events::wait_until_set;
-use crate::base::task;
 
 /// Reports a panic in a vital task.
 #[derive(Clone)]
@@ -33,15 +31,11 @@ impl VitalTasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> JoinHandle<()> {
-        self.spawn_boxed(name, task::boxed(task))
-    }
-
-    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> JoinHandle<()> {
         let guard = Guard {
             name,
             vitals: self.clone(),
         };
-        task::spawn(async move {
+        tokio::spawn(async move {
             let _guard = guard;
             task.await;
         })

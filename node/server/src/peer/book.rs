@@ -2,7 +2,7 @@
 //!
 //! Counters are atomics, read by status reports and metrics. Raft's safety does not depend on them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,7 +18,6 @@ use tokio::time::Instant;
 
 use super::addresses::PeerAddresses;
 use super::dial::{Lookups, PeerStream};
-use crate::base::small_map::SmallMap;
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
 use crate::security::tls::PeerTls;
 
@@ -126,7 +125,7 @@ impl RefusalReason {
 /// The records of all peers, and counters of refused connections.
 pub struct PeerBook {
     clock: Arc<dyn Clock>,
-    peers: Mutex<SmallMap<NodeId, Arc<PeerRecord>>>,
+    peers: Mutex<BTreeMap<NodeId, Arc<PeerRecord>>>,
     /// The nodes of other shards.
     foreign: Mutex<BTreeSet<NodeId>>,
     refusals: [AtomicU64; RefusalReason::ALL.len()],
@@ -172,8 +171,9 @@ impl PeerBook {
         if peers.len() >= PEERS_MAX && !peers.contains_key(&node) {
             return None;
         }
-        let record =
-            peers.get_or_insert_with(node, || Arc::new(PeerRecord::new(Arc::clone(&self.clock))));
+        let record = peers
+            .entry(node)
+            .or_insert_with(|| Arc::new(PeerRecord::new(Arc::clone(&self.clock))));
         Some(Arc::clone(record))
     }
 

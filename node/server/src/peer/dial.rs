@@ -4,7 +4,7 @@
 //! that shows the peer's certificate wins. Only the winner gets a hello, because a second hello of
 //! one class would end the first connection.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,7 +20,6 @@ use tokio_rustls::TlsStream;
 
 use super::addresses::Candidate;
 use super::context::LinkContext;
-use crate::base::small_map::SmallMap;
 use crate::security::tls::Sniffed;
 
 /// How long a candidate is tried alone. The value of RFC 8305; six candidates fit into a dial.
@@ -43,7 +42,7 @@ type Lookup = Shared<BoxFuture<'static, Result<Vec<SocketAddr>, String>>>;
 /// A lookup outlives the dial that began it. So a name service that is slower than a dial still
 /// works, and one that hangs holds one thread per name.
 #[derive(Default)]
-pub(super) struct Lookups(Mutex<SmallMap<String, Lookup>>);
+pub(super) struct Lookups(Mutex<BTreeMap<String, Lookup>>);
 
 impl Lookups {
     async fn resolve(
@@ -57,7 +56,8 @@ impl Lookups {
                 .shared()
         };
         let lookup = lock(&self.0)
-            .get_or_insert_with(name.to_owned(), begin)
+            .entry(name.to_owned())
+            .or_insert_with(begin)
             .clone();
         let found = lookup.await;
         lock(&self.0).retain(|_, lookup| lookup.peek().is_none());

@@ -27,7 +27,6 @@ use super::frame::FrameKind;
 use super::link::Link;
 use super::pipe::FramePipe;
 use super::{PeerLimits, PeerOptions};
-use crate::base::task;
 use crate::security::tls::PeerTls;
 
 /// All outbound connections of a node. Cheap to clone; dropping the last clone closes them.
@@ -261,7 +260,7 @@ impl PeerLinks {
         // Tasks of removed peers are reaped here, where a new one is added.
         while tasks.try_join_next().is_some() {}
         let link = Arc::new(Link::new(peer, class, record, Arc::clone(&inner.context)));
-        let task = tasks.spawn_on(task::boxed(Arc::clone(&link).run()), &inner.runtime);
+        let task = tasks.spawn_on(Arc::clone(&link).run(), &inner.runtime);
         entry.insert(Running {
             link: Arc::clone(&link),
             task,

@@ -39,7 +39,6 @@ use super::frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, VERSION, 
 use super::pipe::FramePipe;
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
-use crate::base::task;
 use crate::base::wrong_port;
 use crate::security::tls::{FirstByte, sniff};
 use session::Session;
@@ -74,7 +73,7 @@ impl PeerServer {
             refusal_log: Mutex::default(),
         };
         let (stop, stopped) = oneshot::channel();
-        let task = task::spawn(accept_loop(listener, Arc::new(acceptor), stopped));
+        let task = tokio::spawn(accept_loop(listener, Arc::new(acceptor), stopped));
         Ok(Self {
             address,
             task,
@@ -111,9 +110,9 @@ async fn accept_loop(
         };
         let slot = acceptor.unauthenticated.enter(address.ip());
         let acceptor = Arc::clone(&acceptor);
-        connections.spawn(task::boxed(async move {
+        connections.spawn(async move {
             acceptor.serve(stream, slot, address).await;
-        }));
+        });
     }
     drop(accepting);
     connections.shutdown().await;

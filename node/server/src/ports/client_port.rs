@@ -35,7 +35,6 @@ use super::relay::{self, Service};
 use super::services::Services;
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
-use crate::base::task;
 use crate::base::{closing, wrong_port};
 use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
@@ -89,11 +88,11 @@ pub(crate) async fn run(
         };
         if let Some(unauthenticated) = unauthenticated {
             let (tls, services, stop) = (tls.clone(), Arc::clone(&services), stop.clone());
-            connections.spawn(task::boxed(async move {
+            connections.spawn(async move {
                 let ended =
                     greet_and_serve(stream, address, unauthenticated, &tls, services, stop).await;
                 tracing::debug!(?ended, "client connection ended");
-            }));
+            });
             continue;
         }
         port.slots.refused(HandshakeRefusal::Crowded);
@@ -112,9 +111,7 @@ pub(crate) async fn serve_relayed(services: Arc<Services>, stop: watch::Receiver
     let (port, outbound) = (Arc::clone(&services.port), Arc::clone(&services.relay));
     let serve = move |accepted: relay::Accepted| {
         let (services, origin) = (Arc::clone(&services), accepted.origin);
-        task::boxed(
-            accepted.serve(move |gate, slot| Session::relayed(services, origin, gate, slot)),
-        )
+        Box::pin(accepted.serve(move |gate, slot| Session::relayed(services, origin, gate, slot)))
     };
     relay::accept(port, &outbound, Service::Client, stop, Arc::new(serve)).await;
 }

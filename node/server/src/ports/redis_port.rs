@@ -64,7 +64,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use kelp_client::BoxStream;
 use kelp_redis::Settings;
 use kelp_seams::Monotonic;
@@ -85,7 +85,6 @@ use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::base::read_threads::ReadThreads;
-use crate::base::task;
 use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
@@ -267,48 +266,42 @@ pub(crate) async fn run(
 ) {
     // Dropped, and so ended, after the last connection.
     let mut services = JoinSet::new();
-    services.spawn(task::boxed(blocking::dispatch(Arc::clone(&context))));
-    services.spawn(task::boxed(publish::send_to_peers(Arc::clone(&context))));
-    services.spawn(task::boxed(registry::close_when_isolated(Arc::clone(
-        &context,
-    ))));
-    services.spawn(task::boxed(shard::follow_slots(Arc::clone(&context))));
-    services.spawn(task::boxed(shard_health::follow(Arc::clone(&context))));
-    services.spawn(task::boxed(publish::count::announce_counts(Arc::clone(
-        &context,
-    ))));
-    services.spawn(task::boxed(publish::expire_gaps(Arc::clone(&context))));
-    services.spawn(task::boxed(samples::report(Arc::clone(&context))));
-    services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
+    services.spawn(blocking::dispatch(Arc::clone(&context)));
+    services.spawn(publish::send_to_peers(Arc::clone(&context)));
+    services.spawn(registry::close_when_isolated(Arc::clone(&context)));
+    services.spawn(shard::follow_slots(Arc::clone(&context)));
+    services.spawn(shard_health::follow(Arc::clone(&context)));
+    services.spawn(publish::count::announce_counts(Arc::clone(&context)));
+    services.spawn(publish::expire_gaps(Arc::clone(&context)));
+    services.spawn(samples::report(Arc::clone(&context)));
+    services.spawn(info::sample_rates(Arc::clone(&context)));
     let (port, outbound) = (&context.port, &context.services.relay);
-    services.spawn(task::boxed(super::relay::close_unused(
+    services.spawn(super::relay::close_unused(
         Arc::clone(port),
         Arc::clone(outbound),
-    )));
-    services.spawn(task::boxed(slot_use::find_idle_caches(Arc::clone(
-        &context,
-    ))));
+    ));
+    services.spawn(slot_use::find_idle_caches(Arc::clone(&context)));
     let announced = |kind: ServerKind| {
         let mut ports = listeners.iter().filter(|port| port.mode.kind == kind);
         ports.find_map(|port| Some((port.mode.address, port.endpoint.clone()?)))
     };
     if let Some(own) = announced(ServerKind::Cluster) {
         context.registry().topology.own.get_or_init(|| own);
-        services.spawn(task::boxed(cluster::follow_peers(Arc::clone(&context))));
+        services.spawn(cluster::follow_peers(Arc::clone(&context)));
     }
     if let Some(own) = announced(ServerKind::Sentinel) {
         context.registry().sentinel.port.get_or_init(|| own);
     }
     let endpoint = announced(ServerKind::Standalone).map(|(_, endpoint)| endpoint);
     let sentinel = sentinel::run(Arc::clone(&context), endpoint, stop.clone());
-    services.spawn(task::boxed(sentinel));
+    services.spawn(sentinel);
     let ports = listeners
         .into_iter()
         .map(|port| accept(port, Arc::clone(&context), stop.clone()));
     tokio::select! {
         biased;
         Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
-        _ = join(task::join_few(ports), serve_relayed(Arc::clone(&context), stop.clone())) => {}
+        _ = join(join_all(ports), serve_relayed(Arc::clone(&context), stop.clone())) => {}
     }
     context.put_backs.finish().await;
     let closed = super::relay::close_idle(port, outbound, Duration::ZERO);
@@ -325,7 +318,7 @@ async fn serve_relayed(context: Arc<RedisContext>, stop: watch::Receiver<bool>) 
     let serve = move |accepted: super::relay::Accepted| {
         let (context, origin) = (Arc::clone(&context), accepted.origin);
         let signals = accepted.signals();
-        task::boxed(
+        Box::pin(
             accepted
                 .serve(move |gate, slot| Session::of_relay(context, origin, signals, gate, slot)),
         )
@@ -367,11 +360,11 @@ async fn accept(
         match context.admit(is_open).await {
             Ok(slot) => {
                 let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());
-                connections.spawn(task::boxed(async move {
+                connections.spawn(async move {
                     let ended =
                         meet_and_serve(stream, address, slot, &tls, mode, context, stop).await;
                     tracing::debug!(?ended, "redis connection ended");
-                }));
+                });
             }
             Err(text) if rejected.len() < REJECTING_COUNT_MAX => {
                 rejected.spawn(reject(stream, text));

@@ -10,8 +10,6 @@ use kelp_raft::Raft;
 use kelp_state::LogIndex;
 use tokio::time::sleep;
 
-use crate::base::task;
-
 /// The pause between two checks: often enough for a bar, and no load for the nodes.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -43,7 +41,7 @@ pub enum Stage {
 pub(super) fn show_own(raft: &Raft) {
     let progress = Progress::start(&format!("waiting for {OWN_NAME}"), Measure::Time);
     if !progress.is_hidden() {
-        task::spawn(follow_own(raft.clone(), progress));
+        tokio::spawn(follow_own(raft.clone(), progress));
     }
 }
 

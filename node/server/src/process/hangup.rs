@@ -5,7 +5,6 @@ use std::io;
 use tokio::signal::unix::{self, SignalKind};
 use tokio::task::JoinSet;
 
-use crate::base::task;
 use crate::security::tls::TlsMaterial;
 
 /// Handles the signal until the result is dropped.
@@ -13,10 +12,10 @@ pub(super) fn reload_on_hangup(material: &TlsMaterial) -> io::Result<JoinSet<()>
     let mut hangups = unix::signal(SignalKind::hangup())?;
     let material = material.clone();
     let mut task = JoinSet::new();
-    task.spawn(task::boxed(async move {
+    task.spawn(async move {
         while hangups.recv().await.is_some() {
             material.request_reload();
         }
-    }));
+    });
     Ok(task)
 }

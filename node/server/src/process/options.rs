@@ -8,7 +8,7 @@ use kelp_admin::certs::Identity;
 use kelp_admin::config::members::MemberSettings;
 use kelp_command::{Exit, Failure, files};
 use kelp_raft::Timing;
-use kelp_seams::{Clock, ColdCollect};
+use kelp_seams::Clock;
 use kelp_state::{ClusterId, Member, NodeId};
 use kelp_storage::DatabaseOptions;
 
@@ -144,7 +144,7 @@ pub(super) fn initial_peers(
         let members = settings.members.iter();
         let members = members.map(|member| (NodeId::new(member.id), member_of(member)));
         return Ok(InitialPeers {
-            members: members.cold_collect(),
+            members: members.collect(),
             own: own.map(member_of),
             seeds,
         });

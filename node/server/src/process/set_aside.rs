@@ -20,8 +20,6 @@ use kelp_state::DatabaseId;
 use kelp_storage::seams::{RealFs, Vfs as _};
 use tokio::time::sleep;
 
-use crate::base::task;
-
 /// A copy fills less of the disk in this time than the old data takes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -93,7 +91,7 @@ impl SetAside {
     /// at the latest.
     pub(super) fn delete_when_replaced(self, raft: &Raft, executor: &Arc<dyn Executor>) {
         if files::exists(&self.kept) || files::exists(&self.deleting) {
-            task::spawn(self.follow(raft.clone(), Arc::clone(executor)));
+            tokio::spawn(self.follow(raft.clone(), Arc::clone(executor)));
         }
     }
 

@@ -11,7 +11,6 @@ use tokio::signal::unix::{self, SignalKind};
 use tokio::task::JoinHandle;
 
 use super::faults::Switch;
-use crate::base::task;
 
 /// Several times the longest order of a supervisor.
 const LINE_BYTES_MAX: u64 = 4 << 10;
@@ -67,7 +66,7 @@ impl Shutdown {
         let parent = if has_parent {
             let input = io::stdin().as_fd().try_clone_to_owned()?;
             let pipe = pipe::Receiver::from_owned_fd(input)?;
-            Some(task::spawn(read_orders(pipe, switch)))
+            Some(tokio::spawn(read_orders(pipe, switch)))
         } else {
             None
         };

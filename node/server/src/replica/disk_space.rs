@@ -13,7 +13,7 @@
 mod message;
 mod monitor;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,8 +22,6 @@ use kelp_admin::lock::lock;
 use kelp_raft::RaftStatus;
 use kelp_seams::Monotonic;
 use kelp_state::{NodeId, Term};
-
-use crate::base::small_map::SmallMap;
 
 pub(crate) use message::{DISK_SPACE, decode_request, encode_reply};
 pub(crate) use monitor::{MonitorParts, watch};
@@ -44,7 +42,7 @@ pub(crate) struct DiskSpace {
     is_refusing: AtomicBool,
     is_own_disk_full: AtomicBool,
     refusal: Mutex<Option<Arc<str>>>,
-    full: Mutex<SmallMap<NodeId, Monotonic>>,
+    full: Mutex<BTreeMap<NodeId, Monotonic>>,
     /// Since when this node is known to lead, and in which term.
     led_since: Mutex<Option<(Term, Monotonic)>>,
 }

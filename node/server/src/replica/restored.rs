@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, PeerRequest, Raft, SendPermit};
 use kelp_seams::mutant;
@@ -30,7 +31,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::envelope::{Envelope, MessageError};
 use crate::base::events::wait_until_set;
-use crate::base::task;
 use crate::peer::PeerLinks;
 
 /// Kind of the message.
@@ -216,7 +216,7 @@ impl RestoreCheck {
 
     /// Returns those that are silent.
     async fn ask_all(&self, links: &PeerLinks, named: &[Named]) -> Vec<Named> {
-        let answers = task::join_few(named.iter().map(|own| self.ask(links, own))).await;
+        let answers = join_all(named.iter().map(|own| self.ask(links, own))).await;
         let silent = named
             .iter()
             .zip(answers)

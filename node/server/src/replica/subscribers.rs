@@ -10,10 +10,12 @@
 //! Transcript: `subscriber_counts`.
 //! Test: `a_node_whose_counts_were_removed_closes_its_subscribers_and_counts_new_ones`.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::PeerBus;
 use kelp_redis::Reply;
@@ -24,8 +26,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::{Replica, features, maintenance};
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 
 /// How often the directory is checked, which takes one point read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -131,7 +131,7 @@ impl SubscriberParts {
     }
 
     async fn supervise(&self) {
-        let mut missed = SmallMap::new();
+        let mut missed = BTreeMap::new();
         loop {
             let next_check = self.replica.raft.ticks().next(CHECK_INTERVAL);
             let view = self.replica.raft.state().view();
@@ -159,8 +159,8 @@ impl SubscriberParts {
     async fn remove_absent(
         &self,
         nodes: &[Listed],
-        missed: &SmallMap<(u16, u64), u32>,
-    ) -> SmallMap<(u16, u64), u32> {
+        missed: &BTreeMap<(u16, u64), u32>,
+    ) -> BTreeMap<(u16, u64), u32> {
         let checks = nodes.iter().map(|listed| async move {
             let (node, key) = (NodeId::new(listed.node), (listed.node, listed.revision));
             let is_member = self.replica.raft.status().members.contains_key(&node);
@@ -176,6 +176,6 @@ impl SubscriberParts {
             }
             Some((key, count))
         });
-        task::join_few(checks).await.into_iter().flatten().collect()
+        join_all(checks).await.into_iter().flatten().collect()
     }
 }

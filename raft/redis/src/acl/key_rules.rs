@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 use kelp_wire::key_after_prefix;
 
 use super::key_glob::{ELEMENTS_MAX, KeyGlob};
@@ -180,7 +179,7 @@ impl ReadFilter {
 
 /// The same keys as ranges that are in order, and neither overlapping nor adjacent.
 fn merged(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
-    ranges.cold_sort();
+    ranges.sort();
     let mut merged: Vec<KeyRange> = Vec::new();
     for (first, after) in ranges {
         match merged.last_mut() {

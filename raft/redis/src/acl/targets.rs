@@ -2,8 +2,6 @@
 
 use std::sync::LazyLock;
 
-use kelp_seams::ColdSort;
-
 use super::{Action, KeyUse};
 use crate::command::{Group, Property};
 use crate::table::{self, Flag, Handler, Spec};
@@ -160,7 +158,7 @@ pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
         .iter()
         .filter(|target| target.categories.contains(&category));
     let mut names: Vec<_> = members.map(|target| target.name).collect();
-    names.cold_sort();
+    names.sort();
     names.dedup();
     CATEGORIES.contains(&category).then_some(names)
 }

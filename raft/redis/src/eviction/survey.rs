@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use super::{Rank, SizedKey, Walk};
 use crate::layout::{RECORD, owner_of, prefix_span, record_key};
@@ -82,7 +81,7 @@ impl Survey {
             .values()
             .filter_map(|(rank, own)| Some(((*rank)?, *own)));
         let mut ranked: Vec<_> = ranked.collect();
-        ranked.cold_sort_by_key(|(rank, _)| *rank);
+        ranked.sort_by_key(|(rank, _)| *rank);
         let enough = ranked.iter().find(|(_, own)| {
             bytes = bytes.saturating_sub(*own);
             bytes == 0

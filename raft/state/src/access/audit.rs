@@ -6,7 +6,6 @@
 use std::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_seams::ColdSort;
 use kelp_storage::{Direction, ReadView};
 
 use super::stored::{AUDIT, AUDIT_OF_DELETIONS, VERSION, key, put_short, read_text, read_version};
@@ -194,7 +193,7 @@ impl StateView {
                 records.push(read_row(&key, &value)?);
             }
         }
-        records.cold_sort_by_key(|(record, _)| record.number);
+        records.sort_by_key(|(record, _)| record.number);
         records.truncate(count_max);
         Ok(records)
     }

@@ -6,8 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use kelp_seams::ColdSort;
-
 use super::sample::ByHash;
 use super::samples::SizedRow;
 
@@ -95,7 +93,7 @@ impl Largest {
     pub(super) fn shrink(&mut self) {
         let records = self.records.iter();
         let mut ranks: Vec<_> = records.map(|(hash, own)| (own.bulk, *hash)).collect();
-        ranks.cold_sort_by_key(|(bulk, _)| Reverse(*bulk));
+        ranks.sort_by_key(|(bulk, _)| Reverse(*bulk));
         while (self.records.len() > KEPT_COUNT || self.key_bytes > KEPT_BYTES_MAX)
             && let Some((bulk, hash)) = ranks.pop()
         {

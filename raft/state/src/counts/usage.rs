@@ -13,7 +13,6 @@ use bytes::Bytes;
 use kelp_redis::layout::{RECORD, owner_of, prefix_span, record_key};
 use kelp_redis::shape::Shape;
 use kelp_redis::{Reply, Request, Span};
-use kelp_seams::ColdSort;
 use kelp_wire::RespVersion;
 
 use super::samples::{Form, UsageSample};
@@ -171,7 +170,7 @@ fn estimate(
 ) -> Result<Sizes, StateError> {
     // The largest come first, so that a slow disk spoils only the figures of small keys.
     let mut keys: Vec<_> = keys.into_iter().collect();
-    keys.cold_sort_by_key(|(_, own)| Reverse(own.weight(&[]).max(own.bulk.unwrap_or(0))));
+    keys.sort_by_key(|(_, own)| Reverse(own.weight(&[]).max(own.bulk.unwrap_or(0))));
     let (mut counted, mut is_late) = (BTreeMap::new(), false);
     for ((database, key), own) in keys {
         if let Some((form @ (Form::String | Form::Collection), bytes)) = own.record {

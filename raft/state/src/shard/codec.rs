@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_redis::shard::SharedTable;
-use kelp_seams::ColdCollect;
 
 use super::command::ShardCommand;
 use super::map::{MapChange, SLOT_END, Shard, ShardMap, Split};
@@ -368,7 +367,7 @@ impl Codec for BTreeSet<NodeId> {
     }
 
     fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
-        Ok(Vec::<NodeId>::take(input)?.into_iter().cold_collect())
+        Ok(Vec::<NodeId>::take(input)?.into_iter().collect())
     }
 }
 
@@ -381,7 +380,7 @@ impl<K: Codec + Ord, V: Codec> Codec for BTreeMap<K, V> {
     }
 
     fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
-        Ok(Vec::<(K, V)>::take(input)?.into_iter().cold_collect())
+        Ok(Vec::<(K, V)>::take(input)?.into_iter().collect())
     }
 }
 

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kelp_seams::ColdCollect;
 
 use super::map::{FIRST_SHARD, MapChange, Members, ShardMap, listed};
 use super::state::ShardState;
@@ -56,7 +55,7 @@ impl ShardState {
         }
         for (number, shard) in &mut self.map.shards {
             let own = (*number == self.own).then(|| (node, listed(node, member)));
-            shard.members = own.into_iter().cold_collect();
+            shard.members = own.into_iter().collect();
             (shard.members_since, shard.split) = (LogIndex::new(0), None);
             shard.aborted.clear();
         }
@@ -79,7 +78,7 @@ impl ShardState {
         MapChange::Rejoin {
             shard: self.own,
             slots: served.first..served.paused_end,
-            members: members.cold_collect(),
+            members: members.collect(),
         }
     }
 }

@@ -148,7 +148,7 @@ impl StateView {
         }
         let mut outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
             context
-.with_rules(rules)
+                .with_rules(rules)
                 .with_free_cached_work()
                 .with_slot_check(slots.as_ref())
                 .execute_as(call.request, call.rights)

@@ -10,8 +10,6 @@ use std::io::ErrorKind::{InvalidInput, ReadOnlyFilesystem};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_seams::ColdSort;
-
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::format::{self, FileHeader, Predecessor};
 use super::record::Record;
@@ -163,7 +161,7 @@ impl WalTail {
             .iter()
             .filter_map(|name| FileNumber::from_wal_name(name));
         let mut numbers: Vec<_> = numbers.filter(is_later).collect();
-        numbers.cold_sort();
+        numbers.sort();
         let mut found = self.last_begun(&mut numbers, search)?;
         let mut chain = Vec::new();
         while let Some(file) = found.take() {

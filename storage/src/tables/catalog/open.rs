@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_seams::{Clock, ColdCollect, Executor, WallMillis};
+use kelp_seams::{Clock, Executor, WallMillis};
 
 use super::dead_files::Remover;
 use super::replay::{KeyspaceState, State};
@@ -130,7 +130,7 @@ impl CatalogRecovery {
         let entries = self.keyspaces.iter();
         let ids = entries.map(|(id, entry)| (Arc::clone(&entry.name), *id));
         let mut inner = Inner {
-            ids: ids.cold_collect(),
+            ids: ids.collect(),
             writer: setup.manifest_writer(directory),
             keyspaces: self.keyspaces,
             next_keyspace: self.next_keyspace,

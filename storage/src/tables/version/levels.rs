@@ -3,8 +3,6 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use kelp_seams::ColdSort;
-
 use super::LEVELS;
 use crate::disk::file_number::FileNumber;
 use crate::tables::table::{Table, TableMeta};
@@ -98,13 +96,13 @@ fn sort<T>(
             .push(table);
     }
     let [newest, deeper @ ..] = &mut levels;
-    newest.cold_sort_by_key(|table| Reverse(meta(table).epoch));
+    newest.sort_by_key(|table| Reverse(meta(table).epoch));
     let same_age = |pair: &[T]| meta(&pair[0]).epoch == meta(&pair[1]).epoch;
     if newest.windows(2).any(same_age) {
         return Err(LevelsFault("two tables of level 0 have the same age"));
     }
     for tables in deeper {
-        tables.cold_sort_by(|left, right| meta(left).smallest.cmp(&meta(right).smallest));
+        tables.sort_by(|left, right| meta(left).smallest.cmp(&meta(right).smallest));
         let overlap = |pair: &[T]| meta(&pair[0]).largest >= meta(&pair[1]).smallest;
         if tables.windows(2).any(overlap) {
             return Err(LevelsFault("tables of a deeper level overlap"));

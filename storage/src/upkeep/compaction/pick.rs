@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::{ColdSort, WallMillis};
+use kelp_seams::WallMillis;
 
 use super::CompactionOptions;
 use super::shape::{BOTTOM, SCORE_DUE, Score, Shape, TableInfo, Targets, bytes, run_count, score};
@@ -239,7 +239,7 @@ fn due<T: TableInfo>(
     let others =
         (targets.base..BOTTOM).filter_map(|level| weigh(level, of_level(level), level + 1));
     let mut due: Vec<_> = l0.into_iter().chain(others).collect();
-    due.cold_sort_by_key(|&(score, level)| (Reverse(score), level));
+    due.sort_by_key(|&(score, level)| (Reverse(score), level));
     due
 }
 
@@ -257,7 +257,7 @@ fn deletes_a_table<T: TableInfo>(levels: &Shape<'_, T>, newer: &T) -> bool {
 /// limit. The remaining tables are newer or disjoint, so nothing moves below older data.
 fn group<T: TableInfo>(newest_first: &[Arc<T>], options: &CompactionOptions) -> Vec<Arc<T>> {
     let mut by_key: Vec<usize> = (0..newest_first.len()).collect();
-    by_key.cold_sort_by(|&left, &right| {
+    by_key.sort_by(|&left, &right| {
         let key = |index: usize| &newest_first[index].meta().smallest;
         key(left).cmp(key(right))
     });

@@ -1,7 +1,6 @@
 //! The key ranges into which a compaction is divided.
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use crate::base::codec::long;
 use crate::base::limits::KEY_BYTES_MAX;
@@ -73,7 +72,7 @@ fn ends(tables: &[&Table], count: usize) -> Vec<Bytes> {
         let bytes = table.meta().bytes / long(keys.len().max(1));
         samples.extend(keys.into_iter().map(|key| (key, bytes)));
     }
-    samples.cold_sort();
+    samples.sort();
     let total: u64 = samples.iter().map(|(_, bytes)| bytes).sum();
     let (mut ends, mut passed) = (Vec::new(), 0);
     for (key, bytes) in samples {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kelp_seams::{ColdCollect, Monotonic};
+use kelp_seams::Monotonic;
 
 use super::FlushParts;
 use super::run::FLUSH_MEMTABLES_MAX;
@@ -68,7 +68,7 @@ impl Schedule {
         }
         let earliest = self.by_due.first().map(|(_, id)| *id);
         let oldest = self.by_log.first().map(|(_, id)| *id);
-        let mut others: BTreeSet<_> = earliest.into_iter().chain(oldest).cold_collect();
+        let mut others: BTreeSet<_> = earliest.into_iter().chain(oldest).collect();
         // Freezing far ahead of the flushes would only make more and smaller tables.
         if self.ready.len() < REVISITS_MAX {
             others.extend(self.revisits.next_few(&self.waiting));

@@ -14,7 +14,6 @@ use kelp_state::{GroupId, NodeId};
 use tokio::time::sleep;
 
 use super::{PendingReply, ready};
-use crate::base::task;
 use crate::ports::services::members::{self, MemberService};
 use crate::replica::discovery::{self, Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::disk_space::{self, DiskSpace};
@@ -153,7 +152,7 @@ impl GroupService {
     pub(super) fn refuse_foreign(&self, group: GroupId, kind: u8) -> PendingReply {
         if kind < NODE_KIND_FIRST && self.raft.status().last_log.is_none() {
             let raft = self.raft.clone();
-            task::spawn(async move { raft.enter_if_empty(group).await });
+            tokio::spawn(async move { raft.enter_if_empty(group).await });
         }
         self.refuse_removed(kind)
     }

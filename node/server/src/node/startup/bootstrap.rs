@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass, Raft, RaftError};
 use kelp_state::NodeId;
 
-use crate::base::task;
 use crate::node::{GROUP, NodeOptions, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::discovery::{self, DiscoveryReply};
@@ -32,7 +32,7 @@ pub(crate) async fn run(
     }
     let own = options.node;
     let others = options.members.keys().copied().filter(|node| *node != own);
-    let replies = task::join_few(others.map(|node| discover(links, node))).await;
+    let replies = join_all(others.map(|node| discover(links, node))).await;
     if links.is_disowned() {
         return Err(StartError::Emptied { node: own });
     }

@@ -1,6 +1,5 @@
 //! The families of heartbeats and telemetry.
 
-use kelp_seams::ColdSort;
 use kelp_state::NodeId;
 
 use super::super::HeartbeatCounts;
@@ -34,7 +33,7 @@ fn clock_ahead(own: NodeId, peers: &[PeerLiveness]) -> Option<f64> {
     if clocks.len() < 2 {
         return None;
     }
-    clocks.cold_sort();
+    clocks.sort();
     let middle = if let [one, other] = clocks[..] {
         if one.1 < other.1 { one } else { other }
     } else {

@@ -1,14 +1,12 @@
 //! Finds events by comparing what the node knows with what it knew before.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kelp_seams::ColdCollect;
 use kelp_state::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::sampler::Reading;
-use crate::base::small_map::SmallMap;
 use crate::peer::heartbeat::HeartbeatState;
 
 /// A failover has about five events.
@@ -53,12 +51,12 @@ pub(super) struct Facts {
     leader: Option<(u64, u16)>,
     is_leader_lost: bool,
     /// Whether each member votes.
-    members: SmallMap<u16, bool>,
+    members: BTreeMap<u16, bool>,
     members_since: u64,
     /// The nodes of other shards. They are members only during a split, which restarts them.
     foreign: BTreeSet<u16>,
     /// The silent peers, with the milliseconds since their last heartbeat.
-    silent: SmallMap<u16, u64>,
+    silent: BTreeMap<u16, u64>,
     /// The peers that have never sent a heartbeat and do not answer over TCP.
     unheard: BTreeSet<u16>,
     warnings: BTreeSet<Warning>,
@@ -78,9 +76,9 @@ enum Warning {
 pub(super) struct EventLog {
     known: Option<Facts>,
     /// The Unix millisecond since which each of [`Facts::unheard`] has been in that set.
-    unheard_since: SmallMap<u16, u64>,
+    unheard_since: BTreeMap<u16, u64>,
     /// The same for the silent peers, and under its own id for a lost leader.
-    suspected_since: SmallMap<u16, u64>,
+    suspected_since: BTreeMap<u16, u64>,
     /// When a pause of this node last ended.
     resumed_at: Option<u64>,
     /// The peers that fell silent while this node heard no majority. The fault may be its own.
@@ -128,7 +126,7 @@ impl Facts {
             members_since: raft.members_since.map_or(0, LogIndex::get),
             foreign,
             silent: silent.collect(),
-            unheard: unheard.map(|peer| peer.node.get()).cold_collect(),
+            unheard: unheard.map(|peer| peer.node.get()).collect(),
             warnings,
         }
     }
@@ -201,7 +199,7 @@ impl EventLog {
         let is_recent = |at: u64| now_ms.abs_diff(at) < RECONNECT_MS;
         let is_reconnecting = self.resumed_at.is_some_and(is_recent);
         let mut is_confirmed = |node| {
-            let since = *since.get_or_insert_with(node, || now_ms);
+            let since = *since.entry(node).or_insert_with(|| now_ms);
             now_ms.abs_diff(since) >= CONFIRMATION_MS && !is_reconnecting
         };
         let is_silent =
@@ -215,7 +213,7 @@ impl EventLog {
         let since = &mut self.unheard_since;
         since.retain(|node, _| facts.unheard.contains(node));
         for node in &facts.unheard {
-            let unheard_ms = now_ms.abs_diff(*since.get_or_insert_with(*node, || now_ms));
+            let unheard_ms = now_ms.abs_diff(*since.entry(*node).or_insert_with(|| now_ms));
             if unheard_ms >= UNHEARD_MAX_MS {
                 facts.silent.insert(*node, unheard_ms);
             }
@@ -257,7 +255,7 @@ impl EventLog {
             .keys()
             .chain(facts.members.keys())
             .copied()
-            .cold_collect();
+            .collect();
         for node in nodes.difference(&facts.foreign) {
             let text = match (known.members.get(node), facts.members.get(node)) {
                 (before, now) if before == now => continue,
@@ -320,7 +318,7 @@ mod tests {
         Facts {
             own,
             leader: Some((1, 1)),
-            members: SmallMap::from_iter([(1, true), (2, true), (3, true)]),
+            members: BTreeMap::from_iter([(1, true), (2, true), (3, true)]),
             ..Facts::default()
         }
     }
@@ -356,7 +354,7 @@ mod tests {
         check(|facts| facts.leader = None, &[]);
         check(|facts| facts.leader = Some((1, 1)), &[]);
         check(
-            |facts| facts.silent = SmallMap::from_iter([(1, 700)]),
+            |facts| facts.silent = BTreeMap::from_iter([(1, 700)]),
             &["8800 node 1 does not answer"],
         );
         check(
@@ -368,12 +366,12 @@ mod tests {
             &["9000 node 3 leads in term 2"],
         );
         check(
-            |facts| facts.silent = SmallMap::from_iter([(3, 60_000)]),
+            |facts| facts.silent = BTreeMap::from_iter([(3, 60_000)]),
             &["9000 node 1 answers again", "7500 node 3 does not answer"],
         );
         check(
             |facts| {
-                facts.members = SmallMap::from_iter([(1, true), (2, true), (4, false)]);
+                facts.members = BTreeMap::from_iter([(1, true), (2, true), (4, false)]);
                 facts.silent.clear();
             },
             &["9000 node 3 is removed", "9000 node 4 is a learner"],

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kelp_seams::ColdCollect;
 use serde::{Deserialize, Serialize};
 
 use super::SERIES;
@@ -77,7 +76,7 @@ impl SampleRing {
         let wanted = all.filter(|(_, name)| names.contains(name));
         Samples {
             start,
-            series: wanted.map(column).cold_collect(),
+            series: wanted.map(column).collect(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The heartbeat state machine for all peers. It has no socket, timer or clock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ use super::host::NodeHealth;
 use super::liveness::{PeerLiveness, RefusedHeartbeat};
 use super::silence::UdpEvent;
 use super::track::PeerHeartbeats;
-use crate::base::small_map::SmallMap;
 use crate::security::link_secret::LinkSecret;
 
 /// One instant on both clocks of this node.
@@ -55,14 +54,14 @@ pub(crate) struct Identity {
 #[derive(Debug)]
 pub(super) struct Exchange {
     identity: Identity,
-    tracks: SmallMap<NodeId, PeerHeartbeats>,
+    tracks: BTreeMap<NodeId, PeerHeartbeats>,
 }
 
 impl Exchange {
     pub(super) fn new(identity: Identity) -> Self {
         Self {
             identity,
-            tracks: SmallMap::new(),
+            tracks: BTreeMap::new(),
         }
     }
 
@@ -70,7 +69,7 @@ impl Exchange {
     pub(super) fn set_peers(&mut self, peers: &BTreeSet<NodeId>) {
         self.tracks.retain(|node, _| peers.contains(node));
         for node in peers.iter().filter(|node| **node != self.identity.node) {
-            self.tracks.get_or_default(*node);
+            self.tracks.entry(*node).or_default();
         }
     }
 

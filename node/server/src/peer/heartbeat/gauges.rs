@@ -3,6 +3,7 @@
 //! Telemetry is unauthenticated: any allowed source can set a gauge, which affects only metrics. So
 //! it is opt-in, can be restricted to this machine, and is limited to [`NAMES_MAX`] names.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,8 +12,6 @@ use std::time::Duration;
 use kelp_admin::lock::lock;
 use kelp_seams::Monotonic;
 use kelp_wire::{Reading, Telemetry};
-
-use crate::base::small_map::SmallMap;
 
 /// Names that are kept at once: each is a time series in Prometheus.
 const NAMES_MAX: usize = 256;
@@ -37,7 +36,7 @@ pub enum TelemetryMode {
 pub(crate) struct Gauges {
     mode: TelemetryMode,
     own: IpAddr,
-    values: Mutex<SmallMap<String, Value>>,
+    values: Mutex<BTreeMap<String, Value>>,
     datagrams: AtomicU64,
     dropped: AtomicU64,
 }
@@ -111,7 +110,7 @@ impl Gauges {
 }
 
 /// Stores a reading. Returns `false` if the name limit is reached.
-fn keep(values: &mut SmallMap<String, Value>, reading: Reading<'_>, now: Monotonic) -> bool {
+fn keep(values: &mut BTreeMap<String, Value>, reading: Reading<'_>, now: Monotonic) -> bool {
     let value = Value {
         value: reading.value,
         at: now,

@@ -1,6 +1,6 @@
 //! Resolves the peer addresses to which heartbeats are sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,6 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_client::Transport;
 use kelp_state::NodeId;
 use tokio::time::{Instant, timeout};
-
-use crate::base::small_map::SmallMap;
 
 /// Interval for resolving a name again. A stale address only loses heartbeats.
 const LOOKED_UP_EVERY: Duration = Duration::from_secs(30);
@@ -27,7 +25,7 @@ pub(super) struct Targets {
     transport: Arc<dyn Transport>,
     /// Whether the local socket is IPv4.
     is_ipv4: bool,
-    known: SmallMap<NodeId, Target>,
+    known: BTreeMap<NodeId, Target>,
     in_flight: FuturesUnordered<BoxFuture<'static, LookedUp>>,
 }
 
@@ -44,7 +42,7 @@ impl Targets {
         Self {
             transport,
             is_ipv4: own.is_ipv4(),
-            known: SmallMap::new(),
+            known: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
         }
     }

@@ -29,7 +29,6 @@ use super::disk_read_queue::{DiskReadQueue, LastRead};
 use super::lane::PendingRequest;
 use super::mailbox::{self, Mailbox, ServedRead};
 use crate::base::read_threads::ReadThreads;
-use crate::base::task;
 
 /// The work budget of a first try: a few thousand elements, or about a millisecond.
 const SHORT_WORK_MAX: u64 = 512 << 10;
@@ -296,7 +295,7 @@ impl DiskReads {
         let Some(executor) = self.executor.upgrade() else {
             return;
         };
-        self.runtime.clone().spawn(task::boxed(async move {
+        self.runtime.clone().spawn(async move {
             if job.class == ReadClass::Walk {
                 match self.walk(&*executor, job).await {
                     Some(unfinished) => job = unfinished,
@@ -304,7 +303,7 @@ impl DiskReads {
                 }
             }
             run_long(&*executor, &self.budget, job.pending, job.serve).await;
-        }));
+        });
     }
 
     /// Runs a walk with the memory of a first try. Returns it if it needs more.

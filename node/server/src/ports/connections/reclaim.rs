@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_admin::lock::lock;
-use kelp_seams::{ColdSort, Monotonic};
+use kelp_seams::Monotonic;
 use slab::Slab;
 
 use super::mailbox::{Completion, Mailbox};
@@ -237,7 +237,7 @@ fn largest_holders(
     if holders.iter().map(|(_, bytes)| bytes).sum::<usize>() < wanted / WORTHWHILE_DIVISOR {
         holders.clear();
     }
-    holders.cold_sort_by_key(|(_, bytes)| Reverse(*bytes));
+    holders.sort_by_key(|(_, bytes)| Reverse(*bytes));
     holders.into_iter().map_while(move |(key, bytes)| {
         let is_needed = wanted > 0 && bytes > 0;
         wanted = wanted.saturating_sub(bytes);

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use kelp_admin::lock::lock;
-use kelp_seams::{ColdSort, Monotonic};
+use kelp_seams::Monotonic;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -136,7 +136,7 @@ impl SlowLog {
     pub(super) fn to_json(&self, now: Monotonic) -> String {
         let newest = lock(&self.newest);
         let mut both: Vec<&Entry> = newest.slow.iter().chain(&newest.major).collect();
-        both.cold_sort_by_key(|slow| Reverse(slow.ended));
+        both.sort_by_key(|slow| Reverse(slow.ended));
         let entries: Vec<SlowRequest> = both
             .into_iter()
             .map(|slow| SlowRequest {

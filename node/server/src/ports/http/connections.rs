@@ -18,7 +18,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use crate::base::accept::{AcceptLoop, asked_to_stop};
-use crate::base::task;
 
 /// A connection is closed after this long, whatever it does; a scrape takes milliseconds.
 pub const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
@@ -65,10 +64,10 @@ pub async fn serve<S, F>(
                 answer(stream, router).await;
             }
         };
-        by_age.push_back(connections.spawn(task::boxed(async move {
+        by_age.push_back(connections.spawn(async move {
             // On timeout the connection is closed without a reply.
             let _ = timeout(CONNECTION_TIME_MAX, served).await;
-        })));
+        }));
     }
     drop(accepting);
     connections.shutdown().await;

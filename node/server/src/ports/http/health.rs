@@ -17,7 +17,6 @@ use tokio::sync::watch;
 
 use super::{PLAIN_TYPE, Page, ReadinessSource, connections, page, verdict};
 use crate::base::accept::AcceptLoop;
-use crate::base::task;
 
 /// Connections at a time. A probe has one for some milliseconds.
 const CONNECTIONS_MAX: usize = 32;
@@ -52,7 +51,7 @@ impl HealthPort {
         let address = listener.local_addr().map_err(failed)?;
         let node = SourceSlot::default();
         let (stop, stopped) = watch::channel(false);
-        task::spawn(run(listener, Arc::clone(&node), stopped));
+        tokio::spawn(run(listener, Arc::clone(&node), stopped));
         Ok(Self {
             address,
             node,

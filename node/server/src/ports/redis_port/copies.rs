@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::{Raft, Role, SyncMode};
 use kelp_redis::Reply;
@@ -26,7 +27,6 @@ use super::node::clients::{Client, Interrupt};
 use super::peers::call_since;
 use super::registry::WAIT_MAX;
 use super::relay::Relayed;
-use crate::base::task;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::Origin;
 
@@ -221,7 +221,7 @@ pub(super) async fn wait_for_copies(
     }
     let counted = async {
         let _synced_or_late = timeout_at(end, sync).await;
-        task::join_few(counts).await;
+        join_all(counts).await;
     };
     tokio::select! {
         biased;

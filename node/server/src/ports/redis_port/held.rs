@@ -11,7 +11,6 @@ use super::RedisContext;
 use super::answer::lane_failure;
 use super::execute::Call;
 use super::outage::CHECK_INTERVAL;
-use crate::base::task;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::failure::Result;
 use crate::replica::proposer::holds::{HOLD_TIME_MAX, Payment};
@@ -63,7 +62,7 @@ pub(super) fn stays_blocked(context: &Arc<RedisContext>, call: &Call) -> bool {
             .is_ok_and(|(command, _)| holds.holds_key_of(&encode(&command)));
     if is_held && let Ok(timer) = Arc::clone(&context.registry().hold_timer).try_lock_owned() {
         let context = Arc::clone(context);
-        task::spawn(async move {
+        tokio::spawn(async move {
             tokio::time::sleep(CHECK_INTERVAL).await;
             drop(timer);
             context.registry().waiting.wake_all();

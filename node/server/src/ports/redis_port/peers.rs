@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::{
     BusError, HandleError, NODE_KIND_FIRST, PeerBus, PeerClass, PeerReply, PeerRequest, SendPermit,
@@ -16,7 +17,6 @@ use kelp_wire::RespVersion;
 use super::publish::BatchForm;
 use super::shard_health::own_report;
 use super::{RedisContext, Registry};
-use crate::base::task;
 use crate::ports::failure::{Failure, Result};
 use crate::replica::shard::all_nodes;
 
@@ -108,7 +108,7 @@ pub(super) async fn ask_all(
         return Err(too_large());
     }
     let own = context.registry().answer(sender, arguments)?;
-    let others = task::join_few(
+    let others = join_all(
         other_nodes(context)
             .into_iter()
             .map(|node| call_node(context, node, &body)),

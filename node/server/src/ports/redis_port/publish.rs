@@ -9,7 +9,7 @@
 pub(super) mod count;
 mod gaps;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -25,7 +25,6 @@ use tokio::task::JoinSet;
 use super::peers::{call_node, other_members, other_nodes};
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
-use crate::base::small_map::SmallMap;
 use count::{decode_count, encode_count};
 use gaps::{Gaps, HOLD_TIME_MAX};
 
@@ -52,7 +51,7 @@ pub(super) struct Publisher {
 
 #[derive(Default)]
 struct Streams {
-    by_node: SmallMap<NodeId, Stream>,
+    by_node: BTreeMap<NodeId, Stream>,
     /// The count of Raft status changes and the version of the map at which they matched the nodes.
     known: Option<(u64, Option<Revision>)>,
 }
@@ -355,7 +354,7 @@ fn bytes_of(message: &Message) -> usize {
 #[derive(Default)]
 pub(super) struct Received {
     /// The boot and the next message number of each sender.
-    next: SmallMap<NodeId, (i64, i64)>,
+    next: BTreeMap<NodeId, (i64, i64)>,
     pub(super) gaps: Gaps,
 }
 
@@ -381,7 +380,7 @@ impl Received {
         else {
             return None;
         };
-        let next = self.next.get_or_default(from);
+        let next = self.next.entry(from).or_default();
         if *dropped_below > 0 && *next < (*boot, *dropped_below) {
             *next = (*boot, *dropped_below);
             registry.close_subscribers("another node could not reach this one");

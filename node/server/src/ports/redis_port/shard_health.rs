@@ -3,6 +3,7 @@
 //! A task for each other shard asks one of its nodes, so no command waits for an answer. The answer
 //! also has the shard's count of publishing entries. Format: docs/formats/peer.md.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -17,8 +18,6 @@ use tokio::time::Instant;
 use super::peers::call_node;
 use super::publish::count::{decode_count, encode_count};
 use super::{RedisContext, Registry};
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 
 /// With the most shards, a node then makes 126 calls a second.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -38,7 +37,7 @@ pub(super) enum Health {
 
 /// That of the other shards.
 #[derive(Default)]
-pub(super) struct ShardHealth(Mutex<SmallMap<GroupId, Health>>);
+pub(super) struct ShardHealth(Mutex<BTreeMap<GroupId, Health>>);
 
 impl Health {
     /// Another shard counts as healthy until it was asked.
@@ -93,7 +92,7 @@ pub(super) async fn follow(context: Arc<RedisContext>) {
             for shard in state.map.shards.keys() {
                 if !followed.contains(shard) {
                     followed.push(*shard);
-                    tasks.spawn(task::boxed(follow_shard(Arc::clone(&context), *shard)));
+                    tasks.spawn(follow_shard(Arc::clone(&context), *shard));
                 }
             }
         }

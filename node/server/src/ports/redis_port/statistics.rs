@@ -1,5 +1,6 @@
 //! The counters of INFO and LATENCY HISTOGRAM. Unlike the metrics, CONFIG RESETSTAT clears them.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::is;
 use kelp_redis::table::{self, Spec};
 
-use crate::base::small_map::SmallMap;
 use crate::observe::CommandResult;
 use crate::ports::failure::Failure;
 
@@ -22,7 +22,7 @@ const CODE_BYTES_MAX: usize = 32;
 pub(super) struct Statistics {
     /// One per row of the command table.
     commands: Vec<Mutex<Counters>>,
-    errors: Mutex<SmallMap<String, u64>>,
+    errors: Mutex<BTreeMap<String, u64>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -93,7 +93,7 @@ impl Statistics {
         } else {
             "ERR".to_owned()
         };
-        *errors.get_or_default(code) += 1;
+        *errors.entry(code).or_default() += 1;
     }
 
     /// Commands and errors.

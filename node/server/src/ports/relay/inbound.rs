@@ -22,7 +22,6 @@ use super::trunk::Trunk;
 use super::{Outbound, Signals, SilenceLimit};
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::asked_to_stop;
-use crate::base::task;
 use crate::ports::connections::connection::{self, End, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::connections::{PortContext, log_panic};
@@ -158,7 +157,7 @@ impl Inbound {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
                 let trunk = may_create.then(Trunk::new)?;
-                task::spawn(Arc::clone(self).forget_when_silent(key, Arc::clone(&trunk)));
+                tokio::spawn(Arc::clone(self).forget_when_silent(key, Arc::clone(&trunk)));
                 place.insert(Known {
                     trunk,
                     next: [0; 2],
@@ -227,7 +226,7 @@ pub(crate) async fn accept(
             continue;
         };
         let (port, stop, serve) = (Arc::clone(&port), stop.clone(), Arc::clone(&serve));
-        sessions.spawn(task::boxed(async move {
+        sessions.spawn(async move {
             match gate_of(&port, service, origin).await {
                 Some(gate) => {
                     serve(Accepted {
@@ -242,7 +241,7 @@ pub(crate) async fn accept(
                 }
                 None => refuse(stream, "it does not accept the client's user"),
             }
-        }));
+        });
     }
     streams.close();
     while let Some((_, stream)) = streams.recv().await {

@@ -11,8 +11,6 @@ use kelp_raft::Raft;
 use kelp_state::NodeId;
 use tokio::time::Instant;
 
-use crate::base::task;
-
 /// Many round trips, and it leaves a relayed command the time to go to another node.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 
@@ -44,7 +42,7 @@ impl LeaderCheck {
         let (_, since) = *state.silent.get_or_insert((leader, Instant::now()));
         if !std::mem::replace(&mut state.is_running, true) {
             let (shared, raft) = (Arc::clone(&self.0), raft.clone());
-            task::spawn(async move {
+            tokio::spawn(async move {
                 let is_answered = raft.read_index(ANSWER_TIME_MAX).await.is_ok();
                 let mut state = lock(&shared);
                 state.is_running = false;

@@ -3,6 +3,7 @@
 //! Streams to such a shard fail at once. Their commands are sent again until that clock reaches
 //! their time limit, so later ones do not wait at all.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -14,15 +15,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::destination::Destination;
 use super::outbound::SHORT_TIME_MAX;
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 
 /// A fraction of an election.
 const PROBE_PAUSE: Duration = Duration::from_millis(50);
 
 /// By shard, and by whether only a Redis port is missing there.
 #[derive(Default)]
-pub(super) struct Outages(Mutex<SmallMap<(GroupId, bool), Outage>>);
+pub(super) struct Outages(Mutex<BTreeMap<(GroupId, bool), Outage>>);
 
 #[derive(Clone)]
 pub(super) struct Outage {
@@ -45,7 +44,7 @@ impl Outages {
             return;
         }
         all.insert(key, outage);
-        task::spawn(async move {
+        tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = destination.outbound.inbound.stopped() => {}

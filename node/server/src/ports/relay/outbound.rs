@@ -1,5 +1,6 @@
 //! The trunks of this node: one to a node of each shard that its clients use.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -18,8 +19,6 @@ use super::sessions::Sessions;
 use super::stream::Stream;
 use super::trunk::Trunk;
 use super::{Inbound, SilenceLimit};
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 use crate::observe::RelayMetrics;
 use crate::replica::shard::Shards;
 
@@ -51,7 +50,7 @@ pub(crate) struct Outbound {
     pub(super) sessions: Sessions,
     rng: Arc<dyn Rng>,
     /// By shard, and by whether their node has a Redis port.
-    trunks: Mutex<SmallMap<(GroupId, bool), Arc<Trunk>>>,
+    trunks: Mutex<BTreeMap<(GroupId, bool), Arc<Trunk>>>,
 }
 
 /// The calls of one trunk.
@@ -120,7 +119,7 @@ impl Outbound {
                     shard,
                     needs_redis,
                 };
-                task::spawn(
+                tokio::spawn(
                     Carrier {
                         destination,
                         trunk,

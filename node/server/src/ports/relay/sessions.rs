@@ -1,9 +1,10 @@
 //! This node's sessions in other shards. A lane borrows one to give its writes numbers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_state::{
     Command, CommandHead, CommandIdentity, GroupId, Operation, ReplyStatus, SessionId,
@@ -12,8 +13,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Outbound;
 use super::log::{COMMAND_COUNT_MAX, RemoteLog};
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 use crate::ports::connections::PortContext;
 
 /// A session keeps the replies of its last pipeline. It is closed after this time, or up to twice that.
@@ -22,7 +21,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// The sessions that are not in use, by shard, with the last used one at the back. They are at most
 /// twice as many as the connections that have written at once.
 #[derive(Default)]
-pub(super) struct Sessions(Mutex<SmallMap<GroupId, VecDeque<Idle>>>);
+pub(super) struct Sessions(Mutex<BTreeMap<GroupId, VecDeque<Idle>>>);
 
 struct Idle {
     session: SessionId,
@@ -108,7 +107,7 @@ impl Drop for Lease {
 
 impl Sessions {
     fn of_shard<T>(&self, shard: GroupId, change: impl FnOnce(&mut VecDeque<Idle>) -> T) -> T {
-        change(lock(&self.0).get_or_default(shard))
+        change(lock(&self.0).entry(shard).or_default())
     }
 }
 
@@ -136,7 +135,7 @@ pub(crate) async fn close_idle(port: &PortContext, relay: &Arc<Outbound>, time: 
             }
         }
     };
-    task::join_few(shards.into_iter().map(close)).await;
+    join_all(shards.into_iter().map(close)).await;
 }
 
 fn for_nodes(operation: &Operation) -> Command {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_redis::Reply;
 use kelp_redis::command::{Command, Property};
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::log::wait_for_shard;
 use super::{Doubt, Fate, Lease, Origin, Outbound, Page, PageQuery, Query, Service, cancel};
-use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::scan::cursor::Cursor;
 use crate::ports::connections::scan::{ScanJob, half_open};
@@ -231,7 +231,7 @@ impl Spread {
                 asked.push(self.ask(query, *shard, is_write, end));
             }
             let mut errors = Vec::new();
-            for (result, (shard, query)) in task::join_few(asked).await.into_iter().zip(&queries) {
+            for (result, (shard, query)) in join_all(asked).await.into_iter().zip(&queries) {
                 match result {
                     Ok((index, part)) => {
                         let (mut token, epoch) = (lock(&self.token), shard.get().into());

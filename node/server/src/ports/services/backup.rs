@@ -14,6 +14,7 @@ mod remote;
 mod succession;
 mod take;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -31,8 +32,6 @@ use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 use crate::ports::services::shards;
 use crate::replica::shard::Shards;
 use rdb::RdbFile;
@@ -163,7 +162,7 @@ pub(crate) struct BackupParts {
 /// Serves backup requests.
 pub(crate) struct BackupService {
     parts: BackupParts,
-    copies: Mutex<SmallMap<u64, Copying>>,
+    copies: Mutex<BTreeMap<u64, Copying>>,
 }
 
 struct Copying {
@@ -354,7 +353,7 @@ impl BackupService {
             check_capacity(&copies, copying.export.is_some())?;
             copies.insert(number, copying);
         }
-        task::spawn(expire_idle(Arc::downgrade(self), number));
+        tokio::spawn(expire_idle(Arc::downgrade(self), number));
         let content = backup.encode();
         let mut answer = BytesMut::with_capacity(8 + content.len());
         answer.put_u64(number);
@@ -445,7 +444,7 @@ fn is_complete(step: &[u8]) -> bool {
 }
 
 fn check_capacity(
-    copies: &SmallMap<u64, Copying>,
+    copies: &BTreeMap<u64, Copying>,
     is_export: bool,
 ) -> Result<(), (Status, String)> {
     let (count_max, name) = if is_export {

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{Faults, LinkFault};
-use crate::base::task;
 
 /// After each delay a slow stream takes writes for this long, so that it keeps its throughput.
 const OPEN_TIME: Duration = Duration::from_millis(5);
@@ -108,7 +107,7 @@ impl FaultyStream {
                 return Poll::Ready(());
             }
             let link = self.link.clone();
-            self.write_wait = Some(task::boxed(async move {
+            self.write_wait = Some(Box::pin(async move {
                 sleep(delay(fault)).await;
                 link.until_not(|fault| fault.cuts_output).await;
             }));
@@ -139,7 +138,7 @@ impl AsyncRead for FaultyStream {
     ) -> Poll<io::Result<()>> {
         if self.read_wait.is_none() && self.link.fault().cuts_input {
             let healed = self.link.clone().until_not(|fault| fault.cuts_input);
-            self.read_wait = Some(task::boxed(healed));
+            self.read_wait = Some(Box::pin(healed));
         }
         ready!(poll_end(&mut self.read_wait, context));
         Pin::new(&mut self.inner).poll_read(context, buffer)
@@ -193,7 +192,7 @@ impl Datagrams for FaultyDatagrams {
             return self.inner.try_send_to(datagram, target);
         }
         let (inner, late) = (Arc::clone(&self.inner), datagram.to_vec());
-        task::spawn(async move {
+        tokio::spawn(async move {
             sleep(delay(fault)).await;
             // A datagram may be lost.
             drop(inner.try_send_to(&late, target));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{ClusterId, NodeId};
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 
 use super::Addresses;
 use super::message::{self, DiscoveryReply, MemberStatus};
-use crate::base::task;
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::replica::leadership::LeaderLocation;
@@ -103,7 +103,7 @@ pub(crate) async fn search(parts: SearchParts) {
 impl SearchParts {
     /// Collects the replies of all reachable peers. Fails if this node is rejected.
     async fn query_peers(&self) -> Result<Vec<DiscoveryReply>, Refusal> {
-        let seeds = task::join_few(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
+        let seeds = join_all(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
         let own = self.links.node();
         let mut foreign = None;
         // All known peers, not only those in the log, which this node may not have.
@@ -128,8 +128,7 @@ impl SearchParts {
             peers.extend(all_nodes(&self.replica.raft).into_keys());
         }
         peers.remove(&own);
-        let answers =
-            task::join_few(peers.clone().into_iter().map(|peer| self.query_peer(peer))).await;
+        let answers = join_all(peers.clone().into_iter().map(|peer| self.query_peer(peer))).await;
         let answering = peers
             .into_iter()
             .zip(&answers)

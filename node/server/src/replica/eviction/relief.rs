@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_redis::eviction::{Candidates, Rank, SizedKey, Survey};
 use kelp_redis::{Direction, Reply, Settings};
 
 use super::{Evictor, target_of};
-use crate::base::task;
 use crate::replica::maintenance;
 
 /// It starts at this fraction above the limit: twice the standard error of the sample, and half of
@@ -129,7 +129,7 @@ impl Evictor<'_> {
                 let command = [settings.conditional_command("kelp.evict"), batch].concat();
                 proposals.push(maintenance::propose(self.replica, command));
             }
-            for reply in task::join_few(proposals).await {
+            for reply in join_all(proposals).await {
                 has_evicted |= reply? != Reply::Integer(0);
             }
         }

@@ -3,12 +3,12 @@
 //! A node that holds offers only the version in use, so a leader of any release leaves it as it is.
 //! The log has no record of the hold: the previous release could not read one.
 
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass, Raft};
 use kelp_state::{KnownFeatures, NodeId};
 
 use super::raise::ANSWER_TIME_MAX;
 use super::{KNOWN_FEATURES, SERVING_FEATURES, message};
-use crate::base::task;
 use crate::replica::Replica;
 
 /// The option `hold_upgrade`.
@@ -42,11 +42,7 @@ pub(crate) async fn supported_by_all(replica: &Replica, bus: &dyn PeerBus) -> Re
         let is_ready = supported_by(replica, bus, *node).await >= Some(version);
         (!is_ready).then(|| format!("node {node} ({})", member.name))
     });
-    let unready: Vec<_> = task::join_few(reasons)
-        .await
-        .into_iter()
-        .flatten()
-        .collect();
+    let unready: Vec<_> = join_all(reasons).await.into_iter().flatten().collect();
     if unready.is_empty() {
         return Ok(version);
     }

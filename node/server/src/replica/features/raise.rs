@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_seams::mutant;
 use kelp_state::{KnownFeatures, NodeId, Operation};
 
 use super::{first_raise, hold, message};
-use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::envelope::MessageError;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -80,7 +80,7 @@ pub(super) async fn offers(replica: &Replica, bus: &dyn PeerBus) -> Vec<Option<u
     let status = replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
     let offer = |node| async move { Some(features_of(replica, bus, node).await?.newest) };
-    task::join_few(others.copied().map(offer)).await
+    join_all(others.copied().map(offer)).await
 }
 
 /// Describes each member that keeps the cluster below `version`.
@@ -107,7 +107,7 @@ pub(crate) async fn members_below(
     });
     let holds = replica.hold.0 && replica.hold.offered(&replica.raft).newest < version;
     let own = holds.then(|| format!("node {} {HOLDS}", status.node));
-    let reasons = task::join_few(reasons).await.into_iter().flatten();
+    let reasons = join_all(reasons).await.into_iter().flatten();
     own.into_iter().chain(reasons).collect()
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_seams::mutant;
 use kelp_state::{LogIndex, NodeId};
@@ -13,7 +14,6 @@ use kelp_storage::{Damage, DamageKind, Database};
 
 use super::message::{self, Subject};
 use super::verdict::{Verdict, classify};
-use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::envelope::MessageError;
 
@@ -116,7 +116,7 @@ async fn compare_hash(
     let queries = voters
         .iter()
         .map(|node| hash_of(parts, *node, subject, index));
-    let answers = task::join_few(queries).await;
+    let answers = join_all(queries).await;
     let verdict = classify(own, is_voter, &answers);
     let answers = voters.iter().zip(&answers);
     let differing = answers.filter(|(_, answer)| answer.is_some_and(|hash| hash != own));

@@ -1,12 +1,12 @@
 //! The members that are known to be quarantined.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use kelp_admin::lock::lock;
 use kelp_state::{Boot, NodeId};
 
 use super::Notice;
-use crate::base::small_map::SmallMap;
 
 /// Members that are remembered: more than a group may have.
 const NODES_MAX: usize = 1024;
@@ -23,9 +23,9 @@ pub(crate) struct Alarms {
 
 #[derive(Default)]
 struct State {
-    raised: SmallMap<NodeId, Notice>,
+    raised: BTreeMap<NodeId, Notice>,
     /// The newest boot of members that came back.
-    seen: SmallMap<NodeId, Boot>,
+    seen: BTreeMap<NodeId, Boot>,
 }
 
 impl Alarms {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_raft::{PeerBus, PeerClass};
 use kelp_state::{Member, NodeId};
 use kelp_storage::{Damage, Database, Quarantine};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::notice::{self, Notice};
 use super::{QuarantineParts, replacement_text};
 use crate::base::events::wait_until_set;
-use crate::base::task;
 
 /// Total timeout to stop Raft, notify members and write the marker, even if disk or network hang.
 const END_TIME_MAX: Duration = Duration::from_secs(2);
@@ -94,7 +94,7 @@ async fn notify_all(parts: &QuarantineParts, damage: &Damage, members: &BTreeMap
     };
     let request = notice::encode_request(parts.group, &notice);
     let others = members.keys().filter(|member| **member != parts.node);
-    task::join_few(others.map(|member| notify(&*parts.bus, *member, &request))).await;
+    join_all(others.map(|member| notify(&*parts.bus, *member, &request))).await;
 }
 
 /// Retries until the member replies or the timeout expires.

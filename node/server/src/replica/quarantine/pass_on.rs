@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::PeerClass;
 use kelp_state::NodeId;
 use tokio::time::sleep;
 
 use super::notice::{self, Notice};
 use super::{Alarms, QuarantineParts};
-use crate::base::task;
 
 /// Relay interval, which bounds the time to notice a return. Usually there is nothing to relay.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ pub(crate) async fn pass_on(parts: QuarantineParts, alarms: Arc<Alarms>) {
         }
         for notice in raised {
             let others = members.keys().copied().filter(|node| *node != parts.node);
-            task::join_few(others.map(|member| pass_to(&parts, &alarms, &notice, member))).await;
+            join_all(others.map(|member| pass_to(&parts, &alarms, &notice, member))).await;
         }
     }
 }

@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_redis::Span;
 use kelp_redis::expiry_index::obsolete::IndexView;
 use kelp_seams::Executor;
 use kelp_state::{EXACT_FEATURES, IndexSample, StateError, StateView};
 
-use crate::base::task;
 use crate::replica::{Replica, maintenance};
 
 /// The pause between checks.
@@ -101,7 +101,7 @@ async fn walk(replica: &Replica, executor: &dyn Executor, mut rest: Span) -> Opt
             (command, rest) = maintenance::read(executor, step).await?;
             proposals.extend(command.map(|command| maintenance::propose(replica, command)));
         }
-        for reply in task::join_few(proposals).await {
+        for reply in join_all(proposals).await {
             reply?;
         }
     }

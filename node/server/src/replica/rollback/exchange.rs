@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, FutureExt};
+use futures_util::future::{BoxFuture, FutureExt, join_all};
 use kelp_admin::lock::lock;
 use kelp_raft::{HandleError, PeerBus, PeerClass, Raft};
 use kelp_seams::{Clock, Executor, mutant};
@@ -22,7 +22,6 @@ use super::check::{PositionReport, StartCheck, Verdict};
 use super::memory::PeerPositions;
 use super::message::Positions;
 use super::position::{DiskPosition, FoundDisk};
-use crate::base::task;
 use crate::replica::envelope::MessageError;
 
 /// Report interval. Entries acknowledged this shortly before a disconnect are not remembered.
@@ -231,7 +230,7 @@ impl Exchange {
         let round = others
             .iter()
             .map(|other| self.exchange(*other, ANSWER_TIME_MAX));
-        task::join_few(round).await;
+        join_all(round).await;
         sleep(QUERY_PAUSE).await;
     }
 
@@ -256,7 +255,7 @@ impl Exchange {
             .filter(|other| !reported.get(other).is_some_and(knows));
         let answers =
             outdated.map(|other| async { (*other, self.exchange(*other, deadline).await) });
-        for (other, heard) in task::join_few(answers).await {
+        for (other, heard) in join_all(answers).await {
             if let Some(heard) = heard {
                 reported.insert(other, heard);
             }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
-use kelp_seams::ColdCollect;
 use kelp_state::{Boot, DatabaseId, NodeId};
 use kelp_storage::raft::{EntryTerm, LogIndex, LogPosition};
 use kelp_storage::seams::{Vfs, VfsFile};
@@ -169,7 +168,7 @@ fn decode(slot: &[u8], database: DatabaseId) -> Option<(u64, Known)> {
         return None;
     }
     let entries = content.as_chunks().0.iter().take(count.into());
-    Some((sequence, entries.map(decode_entry).cold_collect()))
+    Some((sequence, entries.map(decode_entry).collect()))
 }
 
 fn decode_entry(entry: &[u8; ENTRY_BYTES]) -> (NodeId, DiskPosition) {

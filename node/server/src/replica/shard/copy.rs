@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_raft::{MemberChange, MemberError, RaftStatus};
 use kelp_state::shard::{FIRST_SHARD, ShardState, Split};
 use kelp_state::{GroupId, LogIndex, Member, NodeId};
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 use super::calls::COMMAND_TIME_MAX;
 use super::message::Request;
 use super::{ShardReport, Shards};
-use crate::base::task;
 
 /// Under load some memtable is always being flushed, so that is awaited only for this long.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(10);
@@ -55,7 +55,7 @@ impl Copying {
         let required = std::mem::replace(&mut self.committed, status.committed);
         let nodes: Vec<_> = split.members.keys().copied().collect();
         let ask_all = |request| {
-            task::join_few(
+            join_all(
                 nodes
                     .clone()
                     .into_iter()
@@ -127,7 +127,7 @@ impl Copying {
                 Ok(())
             });
         }
-        task::join_few(checks).await.into_iter().collect()
+        join_all(checks).await.into_iter().collect()
     }
 }
 
@@ -147,7 +147,7 @@ async fn add_learners(shards: &Shards, parent: GroupId, split: &Split) -> Result
             }),
         }
     }
-    let answers = task::join_few(questions).await;
+    let answers = join_all(questions).await;
     for (.., report) in answers.iter().flatten() {
         check_disk(report, shards.raft.state().keyspace().disk_bytes())?;
     }

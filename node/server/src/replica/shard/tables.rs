@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use kelp_seams::mutant;
 use kelp_state::access::Credential;
@@ -13,7 +14,6 @@ use tokio::time::{Instant, sleep};
 
 use super::upkeep::{FOLLOWER_DELAY, PERIOD};
 use super::{ShardError, ShardReport, Shards};
-use crate::base::task;
 use crate::replica::maintenance;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -138,7 +138,7 @@ impl Shards {
                 )));
             }
             sleep(CONFIRM_PAUSE).await;
-            let reports = task::join_few(lacking.into_iter().map(|shard| self.find(shard, has_it)));
+            let reports = join_all(lacking.into_iter().map(|shard| self.find(shard, has_it)));
             for report in reports.await.into_iter().flatten() {
                 let end = if mutant!("confirm_by_parent") {
                     report.paused_end

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::{MemberChange, Role};
 use kelp_seams::mutant;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::calls::COMMAND_TIME_MAX;
 use super::copy::{Copying, Obstacle};
 use super::{ShardError, Shards};
-use crate::base::task;
 use crate::replica::maintenance;
 
 /// The pause between rounds, and after a failure.
@@ -144,8 +144,7 @@ impl Shards {
             found => found,
         };
         let member = member.ok_or_else(|| Obstacle::Wait("shard 0 does not answer".to_owned()))?;
-        let reports =
-            task::join_few(nodes.into_iter().map(|node| self.report_of(child, node))).await;
+        let reports = join_all(nodes.into_iter().map(|node| self.report_of(child, node))).await;
         let lack = reports
             .iter()
             .flatten()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kelp_admin::certs::expiry::Expiry;
 use kelp_admin::certs::{CertificateSummary, Identity, summarize_der};
-use kelp_seams::{ColdSort, WallMillis};
+use kelp_seams::WallMillis;
 use kelp_state::NodeId;
 use kelp_state::access::{SerialId, Trust};
 use rustls::crypto::CryptoProvider;
@@ -234,7 +234,7 @@ fn contains(issuers: &[Arc<Issuer>], issuer: &Issuer) -> bool {
 }
 
 fn effective(mut trusted: Vec<Arc<Issuer>>, distrusted: &[Arc<Issuer>]) -> Vec<Arc<Issuer>> {
-    trusted.cold_sort_by_key(|issuer| std::cmp::Reverse(issuer.summary.not_after));
+    trusted.sort_by_key(|issuer| std::cmp::Reverse(issuer.summary.not_after));
     let mut issuers = Vec::new();
     for issuer in trusted {
         if !contains(distrusted, &issuer) && !contains(&issuers, &issuer) {

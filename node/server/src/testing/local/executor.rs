@@ -10,8 +10,6 @@ use kelp_seams::{
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::base::task;
-
 /// Work that can be held.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Work {
@@ -41,7 +39,7 @@ impl LocalExecutor {
             holdable_jobs: Mutex::default(),
             held_blocking: Mutex::default(),
         });
-        task::spawn(Arc::clone(&executor).run(clock));
+        tokio::spawn(Arc::clone(&executor).run(clock));
         executor
     }
 

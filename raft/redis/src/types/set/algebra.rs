@@ -3,7 +3,6 @@
 use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use super::contents::{fill_distinct, sort_if_intset};
 use super::{open, read_all, reply_of};
@@ -97,7 +96,7 @@ fn intersection(
     mut sets: Vec<Collection>,
     limit: u64,
 ) -> Result<Vec<Bytes>> {
-    sets.cold_sort_by_key(|set| set.count);
+    sets.sort_by_key(|set| set.count);
     let mut names = Vec::new();
     let mut others: Vec<_> = sets[1..]
         .iter()

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use super::part::{HashWindow, InputUse, MemberCosts, Part};
 use super::position::{ALL, ordered, score_of};
@@ -172,7 +171,7 @@ impl Query {
     fn ordered_for(mut self, operation: Operation) -> Self {
         if operation != Operation::Difference {
             // This is also the order in which Redis adds scores, which decides their rounding.
-            self.inputs.cold_sort_by_key(|(input, _)| input.count());
+            self.inputs.sort_by_key(|(input, _)| input.count());
         }
         self
     }

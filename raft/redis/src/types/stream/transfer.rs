@@ -1,7 +1,6 @@
 //! Converts between a stored stream and its image.
 
 use bytes::Bytes;
-use kelp_seams::ColdSort;
 
 use super::delivery::Delivery;
 use super::group::Group;
@@ -128,7 +127,7 @@ fn add_released(
             delivery_count: delivery.count,
         }));
     }
-    pending.cold_sort_by_key(|entry| entry.id);
+    pending.sort_by_key(|entry| entry.id);
     Ok(())
 }
 

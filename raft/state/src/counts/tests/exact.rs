@@ -255,10 +255,7 @@ proptest! {
 fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
     let walk = |head_bytes| {
         let mut state = Counted::new();
-        state
-            .state
-            .database
-            .index_value_heads(head_bytes);
+        state.state.database.index_value_heads(head_bytes);
         let value = "v".repeat(6_000);
         for number in 0..30 {
             let ttl = ["", " px 5", " px 5000"][number % 3];
@@ -290,11 +287,7 @@ fn walks_over_keys_read_no_large_record_whose_head_is_indexed() {
         assert_eq!(found, expected);
         counts
     };
-    let [old, new] = [
-        0,
-        crate::INDEXED_HEAD_BYTES,
-    ]
-    .map(walk);
+    let [old, new] = [0, crate::INDEXED_HEAD_BYTES].map(walk);
     assert!(
         new[0] + 30 <= old[0] && new[1] + 30 <= old[1],
         "{old:?} {new:?}"

@@ -5,7 +5,6 @@ use kelp_redis::Span;
 use kelp_redis::acl::ReadableKeys;
 use kelp_redis::layout::{prefix_span, record_key};
 use kelp_redis::shard::Served;
-use kelp_seams::ColdSort;
 
 /// The keys that a user has asked for and may see, and that this shard serves.
 #[derive(Clone, Debug)]
@@ -48,7 +47,7 @@ impl UsageScope {
                 }
             }
         }
-        spans.cold_sort_by(|one, other| one.start.cmp(&other.start));
+        spans.sort_by(|one, other| one.start.cmp(&other.start));
         spans.dedup_by(|next, joined| {
             let overlaps = next.start <= joined.end;
             if overlaps && next.end > joined.end {

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use bytes::Bytes;
 use kelp_redis::Kind;
 use kelp_redis::shape::Shape;
-use kelp_seams::ColdSort;
 
 use super::UsageScope;
 
@@ -161,7 +160,7 @@ impl<'a> Tally<'a> {
 
     fn trim(&mut self) {
         let prefixes = &mut self.sizes.prefixes;
-        prefixes.cold_sort_by_key(|sum| Reverse(sum.bytes));
+        prefixes.sort_by_key(|sum| Reverse(sum.bytes));
         prefixes.truncate(PREFIX_COUNT_MAX);
     }
 }

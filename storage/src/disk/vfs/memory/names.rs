@@ -5,8 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use kelp_seams::ColdCollect;
-
 use super::crash::{Crash, CrashPart};
 use super::file::Content;
 use super::lock;
@@ -91,7 +89,7 @@ impl Copies {
         let copied = files
             .iter()
             .map(|(name, content)| (name.clone(), self.of(content)));
-        copied.cold_collect()
+        copied.collect()
     }
 }
 

@@ -6,7 +6,6 @@ use bytes::BytesMut;
 use futures_util::future::BoxFuture;
 
 use super::{Refusal, RequestMark, SessionLane};
-use crate::base::task;
 use crate::ports::client_port::answer;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::mailbox::ServedRead;
@@ -22,7 +21,7 @@ impl Job {
     pub(super) fn start(self, lane: &mut SessionLane, port: &Arc<PortContext>) {
         let Self { mark, work } = self;
         let (pending, port) = (lane.pending_request(mark), Arc::clone(port));
-        task::spawn(async move {
+        tokio::spawn(async move {
             let served = work.await.unwrap_or_else(|(status, text)| {
                 let mut reply = BytesMut::new();
                 answer::refusal(&mut reply, mark, status, &text, &port);

@@ -11,7 +11,6 @@ use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{RequestMark, Session};
 use crate::access::AccessRefusal;
-use crate::base::task;
 use crate::ports::admission::{Admission, Refusal, bulk_delete, runs_on_view};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
@@ -99,7 +98,7 @@ impl Session {
         let pending_request = self.lane.pending_request(mark);
         let replica = Arc::clone(&self.port.replica);
         let budget = self.port.budget.clone();
-        task::spawn(async move {
+        tokio::spawn(async move {
             let mut share = budget.share();
             let value = replica.raft.whole_reply(&done, index).await;
             let value = value.filter(|value| budget.may_keep_reply(value.len()));

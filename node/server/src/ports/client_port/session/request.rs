@@ -16,7 +16,6 @@ use super::replies::scan_refusal;
 use super::spread::AllShards;
 use super::{Job, RequestMark, Session, administration, translate};
 use crate::access::Verdict;
-use crate::base::task;
 use crate::observe::RequestKind;
 use crate::observe::reports::ReportKind;
 use crate::ports::client_port::read::Read;
@@ -322,7 +321,7 @@ impl Session {
             let pending_request = self.lane.pending_request(mark);
             let job = WatchJob::new(&self.port, mark, watch, DEADLINE_MAX);
             let served = job.serve(self.gate.actor(), self.user_changes.subscribe());
-            task::spawn(async move {
+            tokio::spawn(async move {
                 let (served, share) = served.await;
                 pending_request.finish_reserved(served, share);
             });

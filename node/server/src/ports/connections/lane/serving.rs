@@ -19,7 +19,6 @@ use slab::Slab;
 
 use super::repeats::{Repeats, Stage, Started};
 use super::{Footprint, Mailbox, PendingRequest, ReadJob, Submitted};
-use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::{DiskReads, ReadClass, ReadLimit, Tried};
 use crate::ports::connections::mailbox::ServedRead;
@@ -396,7 +395,7 @@ impl<M: Copy, R> Serving<M, R> {
             stage: Stage::AwaitsClock { asked_at },
         });
         let replica = Arc::clone(&self.replica);
-        task::spawn(async move {
+        tokio::spawn(async move {
             let reached = replica.reach_time(asked_at).await;
             pending.finish(reached.map(|()| ServedRead {
                 status: Status::Ok,

@@ -13,7 +13,6 @@ use kelp_wire::RespArguments;
 
 use super::queues::{Claim, Push, Waiter};
 use super::{Call, Executed, Key, Purpose, RedisContext};
-use crate::base::task;
 use crate::ports::redis_port::timeouts::REPLY_TIME_MAX;
 
 /// The keys and the pops of one pass, which then takes under a millisecond more. The dispatcher
@@ -93,7 +92,7 @@ impl Offers {
             return;
         }
         for (waiter, push) in context.registry().waiting.claim_for(&self.0) {
-            let mut pop = task::boxed(pop(Arc::clone(context), waiter, push));
+            let mut pop = Box::pin(pop(Arc::clone(context), waiter, push));
             // The first poll queues it. A task would come too late for the sub-batch of the push.
             if (&mut pop).now_or_never().is_none() {
                 tokio::spawn(pop);

@@ -16,7 +16,6 @@ use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::{memory_value, refusal};
 use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
-use kelp_seams::ColdCollect;
 use kelp_state::LARGE_VALUE_BYTES_MAX;
 use kelp_wire::RespVersion;
 
@@ -334,7 +333,7 @@ fn all_parameters(context: &RedisContext) -> BTreeMap<String, String> {
         .map(|(name, value)| (name.to_owned(), value))
         .chain(tuning)
         .chain(old_names)
-        .cold_collect()
+        .collect()
 }
 
 fn sync_refusal(error: &SyncModeError) -> Failure {

@@ -17,7 +17,6 @@ use tokio::sync::watch;
 
 use super::SentPop;
 use super::inverse::inverse;
-use crate::base::task;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
@@ -186,10 +185,10 @@ impl PutBacks {
         // Without a runtime the node has stopped.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let running = self.hold();
-            runtime.spawn(task::boxed(async move {
+            runtime.spawn(async move {
                 work.await;
                 drop(running);
-            }));
+            });
         }
     }
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use kelp_seams::ColdCollect;
-
 use super::{BySlot, Popped};
 
 /// Invariant: `bytes` is the size of all replies in `by_slot`.
@@ -58,7 +56,7 @@ impl Undelivered {
 
     pub(in crate::ports::redis_port) fn into_popped(self) -> BTreeMap<u64, Popped> {
         let all = self.by_slot.into_entries();
-        all.map(|(slot, (popped, _))| (slot, popped)).cold_collect()
+        all.map(|(slot, (popped, _))| (slot, popped)).collect()
     }
 }
 

@@ -12,7 +12,6 @@ use kelp_state::shard::PublishCount;
 use kelp_state::{GroupId, NodeId, Revision};
 
 use super::{BACKLOG_BYTES_MAX, EntryPart, bytes_of};
-use crate::base::small_map::SmallMap;
 use crate::ports::redis_port::Registry;
 use crate::ports::redis_port::subscriptions::Message;
 
@@ -26,7 +25,7 @@ const BEHIND_TIME_MAX: Duration = Duration::from_secs(5);
 /// Invariant: before an entry is skipped, each subscriber that may be older than it is closed.
 /// Transcript: `messages_two_shards`.
 #[derive(Default)]
-pub(crate) struct Gaps(SmallMap<GroupId, Sequence>);
+pub(crate) struct Gaps(BTreeMap<GroupId, Sequence>);
 
 /// The entries of one shard.
 #[derive(Default)]
@@ -135,7 +134,7 @@ impl Gaps {
             base: count.base,
             ..Sequence::default()
         };
-        let sequence = self.0.get_or_insert_with(count.shard, new);
+        let sequence = self.0.entry(count.shard).or_insert_with(new);
         if sequence.base != count.base {
             // No node knows how far the lost log went.
             registry.close_subscribers("another shard was restored or recovered");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_seams::{ColdCollect, Monotonic};
+use kelp_seams::Monotonic;
 use kelp_state::{ReplyStatus, Revision, is_digest};
 
 use super::parts::Parts;
@@ -137,7 +137,7 @@ impl Pops {
             Some((token, (mark.slot, pop)))
         });
         let abandoned = Abandoned {
-            waiting: waiting.cold_collect(),
+            waiting: waiting.collect(),
             mailbox: Arc::clone(lane.mailbox()),
             popped: std::mem::take(replies.slots.undelivered_mut()).into_popped(),
             relayed: connection.relayed_pops.take(),

@@ -5,6 +5,7 @@ mod request;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kelp_admin::certs::{pem, summarize_der};
 use kelp_redis::acl::Action;
 use kelp_state::NodeId;
@@ -12,7 +13,6 @@ use kelp_state::access::{AccessChange, AccessTable, Authority, Credential, Revoc
 use rustls::pki_types::CertificateDer;
 
 use crate::access::{Access, AccessError, Actor};
-use crate::base::task;
 use crate::replica::certificates::{Certificates, Request};
 use crate::security::tls::{Issuer, Snapshot};
 
@@ -102,7 +102,7 @@ impl Session<'_> {
         let description = format!("certs renew {whose}");
         let check = |rights: &kelp_redis::acl::Rights| rights.check(Action::Certs);
         self.access.record(self.actor, &check, &description).await?;
-        let members = task::join_few(nodes.into_iter().map(|node| async move {
+        let members = join_all(nodes.into_iter().map(|node| async move {
             let renewed = self.certificates.ask(node, Request::Renew).await;
             self.describe(node, renewed.and_then(|chain| pem::certificates(&chain)))
         }));
@@ -284,10 +284,8 @@ impl Session<'_> {
 
     async fn chains(&self) -> Chains {
         let members = self.certificates.members().into_iter();
-        task::join_few(
-            members.map(|node| async move { (node, self.certificates.chain_of(node).await) }),
-        )
-        .await
+        join_all(members.map(|node| async move { (node, self.certificates.chain_of(node).await) }))
+            .await
     }
 
     fn describe(

@@ -3,9 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use kelp_raft::Role;
-use kelp_seams::ColdSort;
 use kelp_state::shard::{FIRST_SHARD, Shard};
 use kelp_state::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
@@ -13,7 +12,6 @@ use tokio::time::{Instant, sleep};
 
 use super::question::Question;
 use super::{ShardSlots, SlotUsage};
-use crate::base::task;
 use crate::ports::services::Services;
 use crate::ports::services::members::MemberService;
 use crate::replica::shard::Shards;
@@ -66,7 +64,7 @@ impl Services {
                     ));
                 }
             }
-            task::join_few(asked).await
+            join_all(asked).await
         })
     }
 
@@ -78,12 +76,12 @@ impl Services {
                 asked.push(databases_of(&self.members, *number));
             }
             let (mut all, mut is_complete) = (Vec::new(), true);
-            for answer in task::join_few(asked).await {
+            for answer in join_all(asked).await {
                 let (databases, has_all) = answer.unwrap_or_default();
                 all.extend(databases);
                 is_complete &= has_all;
             }
-            all.cold_sort_by_key(|size| size.db);
+            all.sort_by_key(|size| size.db);
             all.dedup_by(|part, sum| {
                 if part.db == sum.db {
                     sum.keys += part.keys;
@@ -115,7 +113,7 @@ async fn slots_of(
             None => missing_nodes.push(node.get()),
         }
     }
-    nodes.cold_sort_by_key(|node| (node.is_complete, node.applied, node.leads));
+    nodes.sort_by_key(|node| (node.is_complete, node.applied, node.leads));
     let has_answered = !nodes.is_empty();
     let newest = nodes.pop().unwrap_or_default();
     let mut slots: Vec<_> = shard.slots.clone().map(SlotUsage::unused).collect();

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_state::NodeId;
 use kelp_state::shard::Members;
 use kelp_wire::Status;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::usage::{self, Selection};
 use super::{measure, report};
 use crate::access::audit_page_in_time;
-use crate::base::task;
 use crate::ports::services::administration::json;
 use crate::ports::services::members::{Answer, MemberService};
 use crate::replica::shard::Shards;
@@ -82,7 +82,7 @@ impl Question {
         for node in members.keys() {
             asked.push(self.ask(service, *node, ANSWER_TIME_MAX));
         }
-        task::join_few(asked).await
+        join_all(asked).await
     }
 
     async fn answer(&self, shards: &Shards) -> Answer {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_state::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::question::Question;
-use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::ports::services::members::MemberService;
 use crate::replica::shard::{AffectedClients, Shards};
@@ -86,7 +86,7 @@ pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotR
             timeout(MEMBER_TIME_MAX, ask(service, node, rule.changed)).await,
         )
     });
-    for (node, answer) in task::join_few(answers).await {
+    for (node, answer) in join_all(answers).await {
         match answer {
             Ok(findings) => report.nodes.push(findings),
             Err(_) => report.missing.push(node.get()),

@@ -4,7 +4,6 @@
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 
-use kelp_seams::ColdSort;
 use serde::{Deserialize, Serialize};
 
 use super::SlotKey;
@@ -182,7 +181,7 @@ impl ShardSlots {
     fn top(&self, figure: fn(&SlotUsage) -> u64) -> Vec<SlotUsage> {
         let mut slots = self.slots.clone();
         slots.retain(|usage| figure(usage) > 0);
-        slots.cold_sort_by_key(|usage| Reverse(figure(usage)));
+        slots.sort_by_key(|usage| Reverse(figure(usage)));
         slots.truncate(TOP_COUNT);
         slots
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use kelp_raft::SyncMode;
 use kelp_redis::acl::{Action, Rights};
 use kelp_state::shard::{FIRST_SHARD, MapChange, Members, ShardMap, SharedTable};
@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep};
 
 use super::{ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest};
 use crate::access::{AccessError, Actor};
-use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::replica::shard::{ShardReport, Shards};
 
@@ -229,7 +228,7 @@ async fn with_loads(shards: &Shards, map: &ShardMap) -> ShardsReport {
     for shard in &mut report.shards {
         asked.push(add_load(shards, shard));
     }
-    task::join_few(asked).await;
+    join_all(asked).await;
     report
 }
 

@@ -11,15 +11,13 @@ mod tests;
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use kelp_redis::acl::Rights;
-use kelp_seams::ColdSort;
 use kelp_state::NodeId;
 use kelp_state::shard::Members;
 use tokio::time::Instant;
 
 use super::question::Question;
-use crate::base::task;
 use crate::ports::services::Services;
 use crate::ports::services::members::MemberService;
 use own::NodeRequests;
@@ -46,7 +44,7 @@ impl Services {
                 let usage = usage_of(&self.members, &shard.members, &selection, limit);
                 asked.push(async move { (number.get(), usage.await) });
             }
-            Usage::of(task::join_few(asked).await, limit)
+            Usage::of(join_all(asked).await, limit)
         })
     }
 
@@ -76,7 +74,7 @@ impl Services {
                     asked.push(requests_of(&self.members, &shard.members, question));
                 }
             }
-            let answers = task::join_few(asked).await.into_iter().flatten();
+            let answers = join_all(asked).await.into_iter().flatten();
             SlotKey::all_of(answers.filter_map(|(_, answer)| answer))
         })
     }
@@ -108,7 +106,7 @@ async fn usage_of(
     let answered = requests.iter();
     let answered = answered.filter_map(|(node, answer)| Some((answer.as_ref()?.fitness(), *node)));
     let mut answered: Vec<_> = answered.collect();
-    answered.cold_sort();
+    answered.sort();
     let question = Question::KeySizes {
         selection: selection.clone(),
         limit,

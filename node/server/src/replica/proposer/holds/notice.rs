@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use futures_util::future::join_all;
 use kelp_raft::{NODE_KIND_FIRST, PeerBus, PeerClass, SendPermit};
 use kelp_seams::Clock;
 use kelp_state::NodeId;
 
 use super::Holds;
-use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::envelope::{Envelope, MessageError};
 
@@ -102,7 +102,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
             ));
         }
         // A call that fails is made up for by the next round, or by the end of the lease.
-        let round = async { tokio::join!(task::join_few(calls), tokio::time::sleep(PERIOD)) };
+        let round = async { tokio::join!(join_all(calls), tokio::time::sleep(PERIOD)) };
         let outdated = async {
             while holds.own_notice() == notice {
                 holds.changed.notified().await;

@@ -6,8 +6,6 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use kelp_seams::ColdSort;
-
 use super::HashUpdate;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
@@ -27,7 +25,7 @@ impl HashUpdate {
         self.refills = false;
         let base = Arc::clone(&self.base);
         let mut extents: Vec<&Extent> = base.map.extents().map(|(_, extent)| extent).collect();
-        extents.cold_sort_by_key(|extent| Reverse(extent.offset));
+        extents.sort_by_key(|extent| Reverse(extent.offset));
         // Half, because a free run may be too short for an extent.
         let mut room = (self.space.free_bytes() / 2 + growth_bytes).min(MOVED_BYTES_MAX);
         let has_gaps =

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is, keyword, next, shown};
 use kelp_redis::cluster::SLOT_COUNT;
-use kelp_seams::ColdSort;
 
 use super::NodeCall;
 use super::topology::own_slots;
@@ -50,7 +49,7 @@ pub(super) async fn reply(call: &NodeCall) -> Result<Reply> {
             (shard.first_slot..=shard.last_slot).filter(|slot| slots.contains(&usize::from(*slot)));
         rows.extend(wanted.map(|slot| (shard.usage_of(slot), shard.is_exact)));
     }
-    rows.cold_sort_by_key(|(usage, _)| {
+    rows.sort_by_key(|(usage, _)| {
         let value = (query.order)(usage);
         (
             if query.is_ascending {

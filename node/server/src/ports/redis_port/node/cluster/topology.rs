@@ -3,11 +3,13 @@
 //! Each node asks the others itself, so nodes may disagree briefly. Listings wait for that to end;
 //! the result of a read or write of a key does not depend on it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kelp_admin::lock::lock;
 use kelp_raft::BusError;
 use kelp_redis::Reply;
@@ -17,8 +19,6 @@ use kelp_seams::mutant;
 use kelp_state::{EXACT_FEATURES, NodeId};
 
 use super::division::{self, Division};
-use crate::base::small_map::SmallMap;
-use crate::base::task;
 use crate::ports::redis_port::peers::{call_node, call_since, other_members, other_nodes};
 use crate::ports::redis_port::shard_health::Health;
 use crate::ports::redis_port::{Endpoint, RedisContext};
@@ -39,9 +39,9 @@ pub(crate) struct Topology {
     /// The listen address of this node's cluster-mode port, and what it announces.
     pub(crate) own: OnceLock<(SocketAddr, Endpoint)>,
     /// The endpoint of each peer's port, and its failed calls in a row.
-    peers: Mutex<SmallMap<NodeId, (Option<Endpoint>, u8)>>,
+    peers: Mutex<BTreeMap<NodeId, (Option<Endpoint>, u8)>>,
     /// The last fingerprint of each peer that reports its division.
-    fingerprints: Mutex<SmallMap<NodeId, u64>>,
+    fingerprints: Mutex<BTreeMap<NodeId, u64>>,
     pub(crate) division: Division,
 }
 
@@ -123,7 +123,7 @@ pub(super) fn slot_owners(context: &RedisContext) -> impl Iterator<Item = Owner>
 pub(super) async fn ask_new_members(context: &RedisContext) {
     let mut members = other_nodes(context);
     members.retain(|node| !lock(&context.registry().topology.peers).contains_key(node));
-    task::join_few(members.into_iter().map(|node| ask_for_port(context, node))).await;
+    join_all(members.into_iter().map(|node| ask_for_port(context, node))).await;
 }
 
 /// Asks the nodes of each shard that has no known port, as right after a quick split.
@@ -143,7 +143,7 @@ pub(super) async fn ask_unknown_shards(context: &RedisContext) {
             nodes.extend(shard.members.keys().copied());
         }
     }
-    task::join_few(nodes.into_iter().map(|node| ask_for_port(context, node))).await;
+    join_all(nodes.into_iter().map(|node| ask_for_port(context, node))).await;
 }
 
 async fn ask_for_port(context: &RedisContext, node: NodeId) {
@@ -162,7 +162,7 @@ async fn ask_for_port(context: &RedisContext, node: NodeId) {
     };
     if noted.is_none() {
         let mut peers = lock(&topology.peers);
-        let (_, failures) = peers.get_or_default(node);
+        let (_, failures) = peers.entry(node).or_default();
         *failures = failures.saturating_add(1);
     }
 }
@@ -198,7 +198,7 @@ pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
         turn = (turn + FOREIGN_COUNT_MAX) % foreign.len().max(1);
         foreign.rotate_left(turn);
         asked.extend(foreign.into_iter().take(FOREIGN_COUNT_MAX));
-        task::join_few(asked.into_iter().map(|node| ask_for_port(&context, node))).await;
+        join_all(asked.into_iter().map(|node| ask_for_port(&context, node))).await;
         division::follow(&context);
         context.replica().raft.ticks().next(PERIOD).await;
     }

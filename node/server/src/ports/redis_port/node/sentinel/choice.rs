@@ -3,6 +3,7 @@
 //! The choice stays while its node can serve. Otherwise one node, usually the leader, chooses itself
 //! under a higher number. Every report carries the sender's choice, and the highest one wins.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_redis::Reply;
@@ -10,7 +11,6 @@ use kelp_seams::Monotonic;
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{GroupId, NodeId};
 
-use crate::base::small_map::SmallMap;
 use crate::ports::redis_port::Endpoint;
 
 /// A node that is silent for this long is frozen or cut off: five reports.
@@ -61,7 +61,7 @@ struct Peer {
 pub(super) struct View {
     node: NodeId,
     own: Report,
-    peers: SmallMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
     /// The shard of which a node is chosen.
     shard: GroupId,
     /// The nodes of the other shards.
@@ -75,7 +75,7 @@ impl View {
         Self {
             node,
             own: Report::default(),
-            peers: SmallMap::new(),
+            peers: BTreeMap::new(),
             shard: FIRST_SHARD,
             outsiders: Vec::new(),
             started: None,
@@ -109,7 +109,7 @@ impl View {
         (self.own.endpoint, self.own.health) = (endpoint, health);
         self.peers.retain(|node, _| members.contains(node));
         for node in members.iter().filter(|node| **node != self.node) {
-            self.peers.get_or_default(*node);
+            self.peers.entry(*node).or_default();
         }
     }
 
@@ -125,7 +125,7 @@ impl View {
         {
             *chosen = Peer::default();
         }
-        let peer = self.peers.get_or_default(node);
+        let peer = self.peers.entry(node).or_default();
         let is_news = self.started.is_none() || peer.report != report;
         self.own.choice = self.own.choice.max(report.choice);
         *peer = Peer {
@@ -147,12 +147,12 @@ impl View {
         now: Monotonic,
     ) {
         self.hear(node, report, now);
-        self.peers.get_or_default(node).alive_at = Some(asked);
+        self.peers.entry(node).or_default().alive_at = Some(asked);
     }
 
     /// Notes the Sentinel port of a peer, or that it has none.
     pub(super) fn hear_sentinel_port(&mut self, node: NodeId, port: Option<Endpoint>) {
-        self.peers.get_or_default(node).sentinel_port = port;
+        self.peers.entry(node).or_default().sentinel_port = port;
     }
 
     /// Notes a call without an answer.

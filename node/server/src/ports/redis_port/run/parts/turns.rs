@@ -11,7 +11,6 @@ use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use super::Parts;
-use crate::base::task;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::order::Turn;
 use crate::ports::redis_port::run::{Runner, Runners};
@@ -143,7 +142,7 @@ impl Parts {
             self.tasks.finished.0.clone(),
             Arc::clone(&self.connection.client),
         );
-        task::spawn(async move {
+        tokio::spawn(async move {
             if finished.send(work.await).is_ok() {
                 client.wake();
             }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use kelp_command::json_bytes::JsonBytes;
 use kelp_raft::Role;
 use kelp_redis::cluster::slot_of;
-use kelp_seams::ColdSort;
 use kelp_state::{LogIndex, Sizes, UsageDeadlines};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -88,7 +87,7 @@ pub(crate) fn own_requests(
     let scope = selection.scope(raft.slot_guard().served())?;
     let (mut keys, time) = shards.requests.by_key(is_recent);
     keys.retain(|own| scope.has(own.database, &own.key));
-    keys.cold_sort_by_key(|own| Reverse(own.requests));
+    keys.sort_by_key(|own| Reverse(own.requests));
     if let Some(slots) = slots {
         let mut counts: BTreeMap<_, _> = slots.iter().map(|slot| (usize::from(*slot), 0)).collect();
         keys.retain(|own| {

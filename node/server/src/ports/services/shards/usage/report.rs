@@ -8,7 +8,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use kelp_command::json_bytes::JsonBytes;
 use kelp_redis::cluster::slot_of;
-use kelp_seams::ColdSort;
 use kelp_state::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -158,7 +157,7 @@ impl SlotKey {
             *sums.entry(decode(&key).unwrap_or_default()).or_default() += requests;
         }
         let mut sums: Vec<_> = sums.into_iter().collect();
-        sums.cold_sort_by_key(|(_, requests)| Reverse(*requests));
+        sums.sort_by_key(|(_, requests)| Reverse(*requests));
         let mut keys: Vec<Self> = Vec::new();
         for (key, requests) in within_bytes(sums, |(key, _)| key.len()) {
             let slot = u16::try_from(slot_of(&key)).expect("a slot has 14 bits");
@@ -212,7 +211,7 @@ impl Usage {
             }
         }
         let mut sums: Vec<_> = sums.into_iter().collect();
-        sums.cold_sort_by_key(|(_, (requests, _))| Reverse(*requests));
+        sums.sort_by_key(|(_, (requests, _))| Reverse(*requests));
         let sums = within_bytes(sums, |((_, key, _), _)| key.len()).take(limit);
         let busiest = sums.map(|((db, key, shard), (requests, per_hour))| BusyKey {
             db,
@@ -230,7 +229,7 @@ impl Usage {
             let own = answer.largest.iter();
             keys.extend(own.map(|own| (*shard, decode(&own.key).unwrap_or_default(), own)));
         }
-        keys.cold_sort_by_key(|(_, _, own)| Reverse(own.bytes));
+        keys.sort_by_key(|(_, _, own)| Reverse(own.bytes));
         let keys = within_bytes(keys, |(_, key, _)| key.len()).take(limit);
         let largest = keys.map(|(shard, key, own)| LargeKey {
             db: own.db,
@@ -263,7 +262,7 @@ impl Usage {
             self.total.exact &= answer.total.exact;
         }
         let mut sums: Vec<_> = sums.into_iter().collect();
-        sums.cold_sort_by_key(|(_, (sum, _))| Reverse(sum.bytes));
+        sums.sort_by_key(|(_, (sum, _))| Reverse(sum.bytes));
         let sums = within_bytes(sums, |((_, prefix), _)| prefix.len()).take(limit);
         let prefixes = sums.map(|((db, prefix), (sum, count))| PrefixUsage {
             db,
