@@ -57,10 +57,13 @@ enum Task {
     DebianIndex,
     /// Builds the archive, the Debian package and the image of a release.
     Package(package::Options),
-    /// Prints or runs the README's commands.
-    #[command(subcommand)]
-    Readme(readme::Action),
-    /// Lints the repository: left-over marks, module docs, words, links, layers and sizes.
+    /// Starts the README's cluster and runs the commands of the tutorial.
+    Tutorial {
+        /// Also those that need other programs or data.
+        #[arg(long)]
+        extra: bool,
+    },
+    /// Lints the repository: left-over marks, module docs, links and layers.
     Tidy,
 }
 
@@ -84,7 +87,7 @@ fn run(task: Task) -> Result<()> {
         }
         Task::DebianIndex => debian_index::run(),
         Task::Package(options) => package::run(options),
-        Task::Readme(action) => readme::run(action),
+        Task::Tutorial { extra } => readme::walk_tutorial(extra),
         Task::Tidy => tidy::check(&repository::root()?),
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the README's shell blocks according to their tags.
+//! Runs the shell blocks of the README and the tutorial according to their tags.
 //!
 //! The word after `sh` in the info string of a fenced block says what the block is for:
 //!
@@ -22,44 +22,26 @@ mod walk;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use clap::Subcommand;
 
 use crate::repository;
 use blocks::{Block, Tag};
 
-#[derive(Clone, Copy, Subcommand)]
-pub(crate) enum Action {
-    /// Prints the commands as a script.
-    Print,
-    /// Runs the commands.
-    Walk {
-        /// Also those that need other programs or data.
-        #[arg(long)]
-        extra: bool,
-    },
-}
-
-pub(crate) fn run(action: Action) -> Result<()> {
+/// Runs the tutorial beside the README's cluster.
+pub(crate) fn walk_tutorial(has_extras: bool) -> Result<()> {
     let root = repository::root()?;
-    let blocks = read_blocks(&root)?;
-    match action {
-        Action::Print => {
-            for block in &blocks {
-                println!(
-                    "# README.md line {}: {:?}\n{}",
-                    block.line, block.tag, block.text
-                );
-            }
-            Ok(())
-        }
-        Action::Walk { extra: false } => walk::walk(&root, &blocks, &[Tag::Run]),
-        Action::Walk { extra: true } => walk::walk(&root, &blocks, &[Tag::Run, Tag::Extra]),
-    }
+    let mut blocks = read_blocks(&root, "README.md")?;
+    blocks.extend(read_blocks(&root, "docs/tutorial.md")?);
+    let tags: &[Tag] = if has_extras {
+        &[Tag::Run, Tag::Extra]
+    } else {
+        &[Tag::Run]
+    };
+    walk::walk(&root, &blocks, tags)
 }
 
 /// The README's one test command.
 pub(crate) fn test_command(root: &Path) -> Result<String> {
-    let blocks = read_blocks(root)?;
+    let blocks = read_blocks(root, "README.md")?;
     let mut tests = blocks.into_iter().filter(|block| block.tag == Tag::Test);
     let test = tests
         .next()
@@ -71,7 +53,7 @@ pub(crate) fn test_command(root: &Path) -> Result<String> {
     Ok(test.text)
 }
 
-fn read_blocks(root: &Path) -> Result<Vec<Block>> {
-    let page = std::fs::read_to_string(root.join("README.md")).context("cannot read README.md")?;
-    blocks::parse(&page).context("README.md")
+fn read_blocks(root: &Path, page: &'static str) -> Result<Vec<Block>> {
+    let text = std::fs::read_to_string(root.join(page)).context(page)?;
+    blocks::parse(&text).context(page)
 }

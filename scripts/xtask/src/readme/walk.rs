@@ -1,4 +1,4 @@
-//! Walks through the README as a newcomer would: starts the `serve` command, waits until it is
+//! Walks through the tutorial as a newcomer would: starts the `serve` command, waits until it is
 //! ready, runs the other blocks beside it, and stops it.
 
 use std::fmt::Write as _;
@@ -40,15 +40,14 @@ pub(super) fn walk(root: &Path, blocks: &[Block], tags: &[Tag]) -> Result<()> {
     server.stop()?;
     ensure!(
         status.context("cannot start bash")?.success(),
-        "a command of README.md failed"
+        "a command of the tutorial failed"
     );
     Ok(())
 }
 
 /// The script of all blocks: on an error it names the block.
 fn script(blocks: &[Block], tags: &[Tag]) -> String {
-    let mut script =
-        String::from("trap 'echo \"README.md line $line: a command failed\" >&2' ERR\n");
+    let mut script = String::from("trap 'echo \"line $line: a command failed\" >&2' ERR\n");
     for block in blocks.iter().filter(|block| tags.contains(&block.tag)) {
         writeln!(script, "line={}\n{}", block.line, block.text).expect("a String takes any text");
     }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 
 use super::lexer;
-use super::rules::{Finding, Severity, function_name, is_test};
+use super::rules::{Finding, function_name, is_test};
 
 /// The source to which the rule applies.
 const FOLDERS: [&str; 4] = [
@@ -70,7 +70,6 @@ impl Checks {
             .into_iter()
             .filter_map(|(line, statement)| {
                 Some(Finding {
-                    severity: Severity::Fault,
                     line,
                     message: self.fault_of(path, &statement)?,
                 })

@@ -8,7 +8,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::paths::{Paths, module_of};
+use super::paths::{module_of, named_in};
 use super::rules::{Finding, fault, is_test};
 
 /// The page that defines the layering.
@@ -40,7 +40,7 @@ impl Layers {
         if is_test(path) || !self.0.iter().any(|row| module.starts_with(row)) {
             return Vec::new();
         }
-        let named = Paths::of(path, text).named;
+        let named = named_in(path, text);
         let mut faults = Vec::new();
         for (own, parent) in module.ancestors().zip(module.ancestors().skip(1)) {
             let is_complete =

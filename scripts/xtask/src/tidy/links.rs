@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::rules::{Finding, Severity};
+use super::rules::Finding;
 
 /// A fault for each relative link of `page` whose file or heading does not exist, and for each
 /// quoted source path that does not.
@@ -21,7 +21,6 @@ pub(super) fn broken(root: &Path, path: &Path, page: &str) -> Vec<Finding> {
             text.contains("/src/") && !text.contains([' ', '*']) && !root.join(text).exists()
         });
         findings.extend(links.chain(sources).map(|target| Finding {
-            severity: Severity::Fault,
             line: index + 1,
             message: format!("link to nothing: {target}"),
         }));

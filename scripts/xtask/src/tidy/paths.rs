@@ -8,34 +8,22 @@ use std::path::{Path, PathBuf};
 use super::lexer;
 use super::rules::is_test;
 
-/// The paths of one file. The numbers are lines.
-#[derive(Default)]
-pub(super) struct Paths {
-    /// Each member of a grouped import counts on its own.
-    pub(super) named: Vec<(usize, PathBuf)>,
-    /// The names that `use` and `type` define, and what they stand for.
-    pub(super) aliases: Vec<(PathBuf, PathBuf)>,
-    /// The type of each `impl` block.
-    pub(super) implemented: Vec<(usize, PathBuf)>,
-}
-
-impl Paths {
-    pub(super) fn of(file: &Path, text: &str) -> Self {
-        let is_product = file.extension().is_some_and(|it| it == "rs") && !is_test(file);
-        let root = file.ancestors().find(|folder| folder.ends_with("src"));
-        let Some(root) = root.filter(|_| is_product) else {
-            return Self::default();
-        };
-        let lines = lexer::lines(text);
-        let mut reader = Reader {
-            tokens: &tokens(&lines),
-            root,
-            module: module_of(file),
-            paths: Self::default(),
-        };
-        reader.block(true);
-        reader.paths
-    }
+/// The paths of one file, with their lines. Each member of a grouped import counts on its own.
+pub(super) fn named_in(file: &Path, text: &str) -> Vec<(usize, PathBuf)> {
+    let is_product = file.extension().is_some_and(|it| it == "rs") && !is_test(file);
+    let root = file.ancestors().find(|folder| folder.ends_with("src"));
+    let Some(root) = root.filter(|_| is_product) else {
+        return Vec::new();
+    };
+    let lines = lexer::lines(text);
+    let mut reader = Reader {
+        tokens: &tokens(&lines),
+        root,
+        module: module_of(file),
+        named: Vec::new(),
+    };
+    reader.block();
+    reader.named
 }
 
 /// The module that a file defines.
@@ -55,39 +43,36 @@ struct Reader<'a> {
     tokens: &'a [(usize, &'a str)],
     root: &'a Path,
     module: PathBuf,
-    paths: Paths,
+    named: Vec<(usize, PathBuf)>,
 }
 
 impl<'a> Reader<'a> {
     /// Reads up to the brace that closes the current block.
-    fn block(&mut self, is_module: bool) {
-        let mut previous = ";";
+    fn block(&mut self) {
         loop {
             let token = self.peek(0);
             match token {
                 "" | "}" => return self.skip(1),
                 "{" => {
                     self.skip(1);
-                    self.block(false);
+                    self.block();
                 }
                 "mod" if self.peek(2) == "{" => {
                     self.module.push(self.peek(1));
                     self.skip(3);
-                    self.block(true);
+                    self.block();
                     self.module.pop();
                 }
                 "use" => {
                     self.skip(1);
                     self.import(self.module.clone());
                 }
-                "type" if is_module => self.type_alias(),
-                // Elsewhere it starts the type of an argument or of a result.
-                "impl" if matches!(previous, ";" | "{" | "]" | "unsafe") => self.impl_header(),
-                _ if is_name(token) && self.peek(1) == "::" => drop(self.named_path()),
+                _ if is_name(token) && self.peek(1) == "::" => {
+                    let found = self.path(self.module.clone());
+                    self.named.push(found);
+                }
                 _ => self.skip(1),
             }
-            // An inline module is read with its braces, so an item may follow.
-            previous = if token == "mod" { ";" } else { token };
         }
     }
 
@@ -102,53 +87,10 @@ impl<'a> Reader<'a> {
             }
             return self.skip(1);
         }
-        let mut name = path.file_name().unwrap_or_default();
         if self.take("as") {
-            name = self.peek(0).as_ref();
             self.skip(1);
         }
-        self.paths
-            .aliases
-            .push((self.module.join(name), path.clone()));
-        self.paths.named.push((line, path));
-    }
-
-    fn type_alias(&mut self) {
-        let name = self.module.join(self.peek(1));
-        self.skip(2);
-        // Passes its parameters, which can have defaults.
-        self.last_type_before(&["=", ";"]);
-        if self.take("=") && is_name(self.peek(0)) {
-            let (_, path) = self.named_path();
-            self.paths.aliases.push((name, path));
-        }
-    }
-
-    fn impl_header(&mut self) {
-        self.skip(1);
-        let implemented = self.last_type_before(&["{", "where"]);
-        self.paths.implemented.extend(implemented);
-    }
-
-    /// Reads up to one of `ends`. Returns the last path outside of angle brackets.
-    fn last_type_before(&mut self, ends: &[&str]) -> Option<(usize, PathBuf)> {
-        let (mut depth, mut last) = (0, None);
-        while !self.tokens.is_empty() && (depth > 0 || !ends.contains(&self.peek(0))) {
-            let token = self.peek(0);
-            if is_name(token) {
-                last = (depth == 0).then_some(self.named_path()).or(last);
-            } else {
-                depth += i32::from(token == "<") - i32::from(token == ">");
-                self.skip(1);
-            }
-        }
-        last
-    }
-
-    fn named_path(&mut self) -> (usize, PathBuf) {
-        let found = self.path(self.module.clone());
-        self.paths.named.push(found.clone());
-        found
+        self.named.push((line, path));
     }
 
     fn path(&mut self, mut path: PathBuf) -> (usize, PathBuf) {

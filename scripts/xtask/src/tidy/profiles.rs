@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::rules::{Finding, Severity};
+use super::rules::Finding;
 
 const FULL: &str = "3";
 
@@ -19,7 +19,6 @@ pub(super) fn left_low(path: &Path, text: &str) -> Vec<Finding> {
     all.extend(raised);
     let low = all.into_iter().filter(|entry| entry.level != Some(FULL));
     low.map(|entry| Finding {
-        severity: Severity::Fault,
         line: entry.line,
         message: format!(
             "[profile.dist.package] needs `{}.opt-level = {FULL}`",

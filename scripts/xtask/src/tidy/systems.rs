@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::rules::{Finding, Severity, is_test};
+use super::rules::{Finding, is_test};
 
 const MARKS: [&str; 9] = [
     "target_os",
@@ -36,7 +36,6 @@ pub(super) fn misplaced(path: &Path, text: &str) -> Vec<Finding> {
         let mark = MARKS.iter().find(|mark| text.contains(**mark))?;
         // Without `cfg`, a name in parentheses is a variable.
         (!mark.starts_with('(') || text.contains("cfg")).then(|| Finding {
-            severity: Severity::Fault,
             line,
             message: format!("`{mark}` belongs in the module `system` of its crate"),
         })
