@@ -1,5 +1,5 @@
 //! `sim alerts`: injects the fault of each alert, in a separate process, and records what
-//! Prometheus would scrape. Writes one JSON file per alert for `cargo xtask check deploy faults`.
+//! Prometheus would scrape. Writes one JSON file per alert for `cargo xtask check deploy alerts`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode};

@@ -1,7 +1,7 @@
 //! Injects the fault behind each alert in `deploy/` and records the metrics.
 //!
 //! Alert windows span minutes, which a simulated cluster passes in seconds. The nodes are scraped
-//! every five seconds, and `cargo xtask check deploy faults` has Prometheus evaluate the rules on the
+//! every five seconds, and `cargo xtask check deploy alerts` has Prometheus evaluate the rules on the
 //! samples. The alert must be silent before the fault and fire after it.
 
 mod disks;

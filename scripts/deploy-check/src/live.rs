@@ -4,7 +4,7 @@
 //! writes, reads and scans, scraped each second, until compaction and log purge have run. The
 //! leader is killed and restarted once, and a backup is taken. Then each panel's query must have
 //! values (not all 0, unless the panel is `quiet`), each alert's selectors must match series, every
-//! rule must evaluate, and no alert may remain.
+//! rule must evaluate, and no alert may remain. At last, Prometheus must find an added node.
 
 mod cluster;
 mod load;
@@ -23,6 +23,9 @@ use prometheus::Prometheus;
 /// The load runs this long before the leader is killed.
 const BEFORE_KILL: Duration = Duration::from_secs(8);
 
+/// The load stops earlier, once compaction and log purge have run.
+const LOAD_TIME_MAX: Duration = Duration::from_mins(3);
+
 /// A killed node stays down for this long.
 const DOWN: Duration = Duration::from_secs(4);
 
@@ -30,14 +33,14 @@ const DOWN: Duration = Duration::from_secs(4);
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the whole check.
-pub(crate) fn run(root: &Path, kelp: &Path, seconds: u64, pages: &[Page]) -> Result<()> {
+pub(crate) fn run(root: &Path, kelp: &Path, pages: &[Page]) -> Result<()> {
     let folder = tempfile::tempdir().context("no temporary folder")?;
-    let cluster = cluster::start(kelp, &folder.path().join("cluster"))?;
+    // The printed command must quote this name.
+    let cluster = cluster::start(kelp, &folder.path().join("Ann's $data"))?;
     let targets: Vec<_> = cluster.nodes()?.into_iter().map(|node| node.http).collect();
-    let prometheus = Prometheus::start(root, folder.path(), &targets)?;
+    let prometheus = Prometheus::start(&cluster)?;
     let begin = Instant::now();
-    let limit = Duration::from_secs(seconds);
-    let load = load::start(&cluster, limit)?;
+    let load = load::start(&cluster, LOAD_TIME_MAX)?;
     std::thread::sleep(BEFORE_KILL);
     let leader = cluster::leader(&cluster)?;
     cluster.control_node("kill", leader)?;
@@ -45,7 +48,7 @@ pub(crate) fn run(root: &Path, kelp: &Path, seconds: u64, pages: &[Page]) -> Res
     cluster.control_node("start", leader)?;
     let backup = folder.path().join("backup");
     output(cluster.command(&["backup"])?.arg(&backup))?;
-    prometheus.wait_until_used(limit.saturating_sub(begin.elapsed()))?;
+    prometheus.wait_until_used(LOAD_TIME_MAX.saturating_sub(begin.elapsed()))?;
     load.stop()?;
     prometheus.wait_until_all_up(targets.len(), RECOVERY_MAX)?;
     let rules = alerts::read(root)?;
@@ -56,7 +59,9 @@ pub(crate) fn run(root: &Path, kelp: &Path, seconds: u64, pages: &[Page]) -> Res
     let window = begin.elapsed();
     let mut faults = verdict::panels(&prometheus, window, pages)?;
     faults.extend(verdict::alerts(&prometheus, window, &rules)?);
-    verdict::report_unused(&prometheus, root, pages)?;
+    let add = ["dev", "node", "add", "--dir"];
+    output(cluster.command(&add)?.arg(cluster.directory()))?;
+    prometheus.wait_until_all_up(targets.len() + 1, RECOVERY_MAX)?;
     for fault in &faults {
         println!("fault: {fault}");
     }

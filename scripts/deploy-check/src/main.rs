@@ -1,10 +1,10 @@
 //! Generates the Grafana dashboards and checks the files in `deploy/`.
 //!
 //! - `generate` turns the hand-written TOML dashboard definitions into Grafana JSON.
-//! - `static` checks that the JSON is current and matches Grafana's schema, that queries parse, and
-//!   that every alert has a severity, a runbook section and tests.
-//! - `faults` evaluates each alert on metrics recorded during its fault.
-//! - `live` loads a cluster, kills its leader and runs every query against a real Prometheus.
+//! - `dashboards` checks that the JSON is current and matches Grafana's schema, that queries parse,
+//!   and that every alert has a severity, a runbook section and tests. Given a program, it also loads
+//!   a cluster, kills its leader and runs every query against a real Prometheus.
+//! - `alerts` evaluates each alert on metrics recorded during its fault.
 
 #![expect(
     clippy::disallowed_methods,
@@ -39,24 +39,18 @@ struct Arguments {
 enum Action {
     /// Generates the dashboards from the TOML files in `deploy/grafana`.
     Generate,
-    /// Checks dashboards, alert rules and their tests without starting anything.
-    Static,
+    /// Checks dashboards, alert rules and their tests.
+    Dashboards {
+        /// A release build of `kelp`, to run every query on a cluster under load.
+        kelp: Option<PathBuf>,
+    },
     /// Evaluates each alert on metrics recorded during its fault.
-    Faults {
+    Alerts {
         /// Output directory of the `alerts` binary.
         #[arg(long, default_value = "target/alerts")]
         folder: PathBuf,
         /// Alerts to check (default: all).
         names: Vec<String>,
-    },
-    /// Runs every query against a real Prometheus that scrapes a cluster under load.
-    Live {
-        /// A release build of `kelp`.
-        #[arg(long, default_value = "target/release/kelp")]
-        kelp: PathBuf,
-        /// Maximum seconds of load; it stops once compaction and log purge have run.
-        #[arg(long, default_value_t = 180)]
-        seconds: u64,
     },
 }
 
@@ -73,9 +67,11 @@ fn main() -> Result<()> {
     let pages = pages(root)?;
     match arguments.action {
         Action::Generate => generate(&pages),
-        Action::Static => check(root, &pages),
-        Action::Faults { folder, names } => faults::run(root, &folder, &names),
-        Action::Live { kelp, seconds } => live::run(root, &kelp, seconds, &pages),
+        Action::Dashboards { kelp } => {
+            check(root, &pages)?;
+            kelp.map_or(Ok(()), |kelp| live::run(root, &kelp, &pages))
+        }
+        Action::Alerts { folder, names } => faults::run(root, &folder, &names),
     }
 }
 

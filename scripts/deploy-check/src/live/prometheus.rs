@@ -1,11 +1,10 @@
-//! A Prometheus that runs with the configuration of `deploy/prometheus`, on the cluster's ports.
+//! The Prometheus whose command `kelp dev` prints.
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kelp_test_kit::{Process, free_address, http};
+use kelp_test_kit::{DevCluster, Process, http};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
@@ -13,9 +12,6 @@ use crate::alerts::Alerts;
 
 /// The scrape interval; also the step of range queries.
 const SCRAPE_SECONDS: u64 = 1;
-
-/// The addresses in the configuration, in the order of the nodes.
-const CONFIGURED: [&str; 3] = ["127.0.0.1:4802", "127.0.0.1:4812", "127.0.0.1:4822"];
 
 /// Prometheus answers within this time after its start.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
@@ -32,41 +28,24 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts it on a free port and returns when it answers.
-    pub(super) fn start(root: &Path, folder: &Path, targets: &[String]) -> Result<Self> {
-        let source = root.join("deploy/prometheus").canonicalize()?;
-        let mut text = std::fs::read_to_string(source.join("prometheus.yml"))?;
-        ensure!(targets.len() == CONFIGURED.len(), "not three nodes");
-        for (configured, target) in CONFIGURED.iter().zip(targets) {
-            ensure!(
-                text.contains(configured),
-                "prometheus.yml does not name {configured}"
-            );
-            text = text.replace(configured, target);
-        }
-        let interval = format!("scrape_interval: {SCRAPE_SECONDS}s");
-        let lines = text
-            .lines()
-            .map(|line| match line.trim_start().split(':').next() {
-                Some("scrape_interval") => format!("  {interval}"),
-                Some("evaluation_interval") => "  evaluation_interval: 1s".to_owned(),
-                _ => line.replace("rules/", &format!("{}/rules/", source.display())),
-            });
-        let text = lines.collect::<Vec<_>>().join("\n");
-        let configuration = folder.join("prometheus.yml");
-        std::fs::write(&configuration, text)?;
-        let address = free_address().to_string();
-        let log = std::fs::File::create(folder.join("prometheus.log"))?;
-        let mut command = Command::new("prometheus");
-        command
-            .arg(format!("--config.file={}", configuration.display()))
-            .arg(format!(
-                "--storage.tsdb.path={}",
-                folder.join("series").display()
-            ))
-            .arg(format!("--web.listen-address={address}"))
-            .stdout(Stdio::null())
-            .stderr(log);
+    /// Runs the printed command, with a shorter interval, and returns when the server answers.
+    pub(super) fn start(cluster: &DevCluster) -> Result<Self> {
+        let mut lines = std::iter::from_fn(|| cluster.next_line())
+            .take_while(|line| !line.starts_with("stop the cluster"));
+        let printed = lines.find(|line| line.starts_with("  prometheus "));
+        let printed = printed.context("kelp dev prints no command for Prometheus")?;
+        let (_, address) = printed
+            .rsplit_once("listen-address=")
+            .context("no address")?;
+        let address = address.to_owned();
+        let configuration = cluster.directory().join("monitoring/prometheus.yml");
+        let text = std::fs::read_to_string(&configuration)?;
+        let interval = format!("_interval: {SCRAPE_SECONDS}s");
+        std::fs::write(configuration, text.replace("_interval: 5s", &interval))?;
+        let log = std::fs::File::create(cluster.directory().with_extension("log"))?;
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("exec {printed}")]);
+        command.stdout(Stdio::null()).stderr(log);
         let process = Process::start(&mut command)?;
         let prometheus = Self {
             address,

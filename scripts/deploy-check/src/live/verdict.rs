@@ -1,17 +1,15 @@
 //! Checks panels and alerts against the data in Prometheus.
 
-use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use super::prometheus::Prometheus;
-use crate::alerts::{self, Alerts};
+use crate::alerts::Alerts;
 use crate::{Page, expressions};
 
-/// Series that the live cluster lacks, because it has no `client_certs`. The check `faults` makes
+/// Series that the live cluster lacks, because it has no `client_certs`. The check `alerts` makes
 /// their alerts fire on nodes that do.
 const OPTIONAL: [&str; 1] =
     [r#"kelp_node_tls_expiry_timestamp_seconds{certificate="client_ports"}"#];
@@ -84,40 +82,4 @@ pub(super) fn alerts(
         }
     }
     Ok(faults)
-}
-
-/// Prints the node metrics that no panel or alert uses.
-pub(super) fn report_unused(prometheus: &Prometheus, root: &Path, pages: &[Page]) -> Result<()> {
-    let mut seen = BTreeSet::new();
-    let of_pages = pages.iter().flat_map(|page| page.board.expressions());
-    let mut expressions_seen: Vec<String> = of_pages.map(|(_, text)| text.to_owned()).collect();
-    expressions_seen.extend(alerts::read(root)?.iter().map(|alert| alert.expr.clone()));
-    for expression in &expressions_seen {
-        for selector in expressions::selectors(expression)? {
-            let name = selector.split('{').next().unwrap_or_default();
-            seen.insert(family(name).to_owned());
-        }
-    }
-    let names = prometheus.ask("label/__name__/values", &[])?;
-    let names = names
-        .as_array()
-        .context("no names")?
-        .iter()
-        .filter_map(Value::as_str);
-    let unseen: BTreeSet<_> = names
-        .filter(|name| name.starts_with("kelp_"))
-        .map(family)
-        .filter(|name| !seen.contains(*name))
-        .collect();
-    for name in unseen {
-        println!("remark: no panel and no alert looks at {name}");
-    }
-    Ok(())
-}
-
-/// The metric name without its histogram suffix.
-fn family(name: &str) -> &str {
-    let parts = ["_bucket", "_sum", "_count"];
-    let family = parts.iter().find_map(|part| name.strip_suffix(part));
-    family.unwrap_or(name)
 }
