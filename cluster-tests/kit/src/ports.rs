@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tokio::net::TcpSocket;
 
 /// Below the ephemeral range, so that no outgoing connection takes a port before its server does.
-const PORTS: Range<u16> = 10_000..30_000;
+/// Also below the ports that the `kelp dev` of a parallel test chooses, and above the default ones.
+const PORTS: Range<u16> = 6_500..10_000;
 
 /// Spreads processes with neighbouring ids over [`PORTS`].
 const PROCESS_STRIDE: u32 = 7_919;
