@@ -49,7 +49,7 @@ use crate::log::wal::flusher::shared::SharedWriter;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::{Log, LogNumber, LogShared, LogState};
 use crate::tables::catalog::{Catalog, KeyspaceOptions};
-use crate::tables::sstable::{SstableFormat, TableMemory};
+use crate::tables::sstable::TableMemory;
 use crate::upkeep::compaction::CompactionCounters;
 use crate::upkeep::flush::{FlushParts, flush_at_close};
 use crate::upkeep::ingest::{Ingest, IngestParts};
@@ -363,11 +363,6 @@ impl Database {
     /// Only the first reason is kept.
     pub fn quarantine(&self, damage: &Damage) {
         self.shared.damage.report(damage);
-    }
-
-    /// Writes new tables in `format`. Existing tables keep theirs until they are compacted.
-    pub fn write_sstables(&self, format: SstableFormat) {
-        self.shared.catalog.write_format(format);
     }
 
     /// Repeats the first `head_bytes` of large values without a TTL in the indexes of new tables, for

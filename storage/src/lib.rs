@@ -137,7 +137,6 @@ pub use keyspace::transaction::{TransactionOptions, WriteTransaction};
 pub use keyspace::{AtomicBatch, Keyspace, KeyspaceFault, Logged, MemtableUsage, Written};
 pub use log::Durable;
 pub use tables::catalog::{CompactionStyle, KeyspaceOptions};
-pub use tables::sstable::SstableFormat;
 pub use upkeep::ingest::Ingest;
 
 /// The error of any call. `?` converts an [`OpenError`] and an [`io::Error`](std::io::Error) to it.

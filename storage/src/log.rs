@@ -32,11 +32,11 @@ use crate::log::wal::record::{
 };
 use crate::log::wal::{SyncTime, Wal};
 
-/// The largest payload of an entry: with its header it must fit one frame of the log.
-pub const ENTRY_BYTES_MAX: usize = RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
+/// The largest payload that fits one frame of the log with its header.
+const FRAME_ENTRY_BYTES_MAX: usize = RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
 
-/// The same limit after [`Log::with_large_entries`].
-pub const LARGE_ENTRY_BYTES_MAX: usize = LARGE_RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
+/// The largest payload of an entry.
+pub const ENTRY_BYTES_MAX: usize = LARGE_RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
 
 /// A handle of one log; clones share it and keep its database open.
 ///
@@ -47,7 +47,6 @@ pub const LARGE_ENTRY_BYTES_MAX: usize = LARGE_RECORD_BYTES_MAX - APPEND_PREFIX_
 #[derive(Clone)]
 pub struct Log {
     shared: Arc<LogShared>,
-    entry_bytes_max: usize,
     /// Keeps the database open.
     _database: Arc<dyn Send + Sync>,
 }
@@ -83,17 +82,8 @@ impl Log {
     pub(crate) fn new(shared: Arc<LogShared>, database: Arc<dyn Send + Sync>) -> Self {
         Self {
             shared,
-            entry_bytes_max: ENTRY_BYTES_MAX,
             _database: database,
         }
-    }
-
-    /// Lets this handle append entries up to [`LARGE_ENTRY_BYTES_MAX`]. Releases before 0.3.0 refuse
-    /// a database while its write-ahead log has an entry over [`ENTRY_BYTES_MAX`].
-    #[must_use]
-    pub fn with_large_entries(mut self) -> Self {
-        self.entry_bytes_max = LARGE_ENTRY_BYTES_MAX;
-        self
     }
 
     /// The number of the log.
@@ -131,7 +121,7 @@ impl Log {
         sync: SyncTime,
         on_durable: Durable,
     ) -> Result<(), StorageError> {
-        let checks = match check_entries(self.shared.number, &entries, self.entry_bytes_max) {
+        let checks = match check_entries(self.shared.number, &entries) {
             Ok(checks) => checks,
             Err(error) => return refuse(error, Some(on_durable)),
         };
@@ -153,7 +143,7 @@ impl Log {
                 for (entry, check) in entries.into_iter().zip(checks) {
                     let position = entry.position();
                     let prefix = append_prefix(number, position);
-                    if entry.payload.len() > ENTRY_BYTES_MAX {
+                    if entry.payload.len() > FRAME_ENTRY_BYTES_MAX {
                         queue.raise_version(VERSION);
                     }
                     let location = queue.push_parts([prefix.as_slice(), &entry.payload], check);
@@ -387,13 +377,9 @@ enum Source {
 }
 
 /// Checks sizes and order, and makes the checksums, before any lock is taken.
-fn check_entries(
-    number: LogNumber,
-    entries: &[LogEntry],
-    bytes_max: usize,
-) -> Result<Vec<u32>, StorageError> {
+fn check_entries(number: LogNumber, entries: &[LogEntry]) -> Result<Vec<u32>, StorageError> {
     for entry in entries {
-        check_size("log entry", entry.payload.len(), bytes_max)?;
+        check_size("log entry", entry.payload.len(), ENTRY_BYTES_MAX)?;
     }
     for pair in entries.windows(2) {
         let expected = pair[0].index.next();

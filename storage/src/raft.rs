@@ -11,8 +11,7 @@ pub use crate::disk::identity::OWNER_BYTES_MAX;
 pub use crate::disk::reserve::Reserve;
 pub use crate::log::hard_state::Boot;
 pub use crate::log::{
-    ENTRY_BYTES_MAX, EntryTerm, LARGE_ENTRY_BYTES_MAX, Log, LogEntry, LogIndex, LogMarks,
-    LogNumber, LogPosition,
+    ENTRY_BYTES_MAX, EntryTerm, Log, LogEntry, LogIndex, LogMarks, LogNumber, LogPosition,
 };
 pub use crate::tables::pinned::PinnedVersion;
 pub use crate::tables::staged::StagedVersion;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{EntryLimits, RespOrder, RespOutage};
 use kelp_server::replica::features::{KNOWN_FEATURES, SERVING_FEATURES};
-use kelp_storage::{DatabaseOptions, SstableFormat};
+use kelp_storage::DatabaseOptions;
 
 use super::SimRng;
 use super::disk::{DamageMode, DiskSpeed};
@@ -334,7 +334,6 @@ fn knobs(rng: &SimRng) -> Knobs {
             level_0_compaction_tables: size(rng.within(2, 5)),
             level_0_stop_tables: size(rng.within(8, 20)),
             compaction_bytes_per_second: None,
-            sstable_format: SstableFormat::V2,
             manifest_bytes: kibibytes(&[4, 16, 1_024]),
             scrub_interval: scrub
                 .chance(667)

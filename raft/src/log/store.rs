@@ -40,8 +40,7 @@ use crate::log::{unread, vote_record};
 /// Bytes of entries read at once, for replication and for apply. One larger entry is read alone.
 pub(crate) const READ_BYTES_MAX: usize = 2 << 20;
 
-const _: () =
-    assert!(kelp_state::LARGE_ENTRY_BYTES_MAX <= kelp_storage::raft::LARGE_ENTRY_BYTES_MAX);
+const _: () = assert!(kelp_state::LARGE_ENTRY_BYTES_MAX <= kelp_storage::raft::ENTRY_BYTES_MAX);
 
 /// The log of one replica, as openraft sees it; also its own reader.
 #[derive(Clone)]
@@ -64,7 +63,6 @@ pub(crate) struct LogStore {
 impl LogStore {
     /// `directory` is that of the log's database.
     pub(crate) fn new(log: Log, seams: &Seams, directory: &Path) -> Self {
-        let log = log.with_large_entries();
         let sync = LogSync::new(log.clone(), seams.clone(), directory);
         Self {
             sync: Arc::new(sync),

@@ -138,7 +138,6 @@ pub(super) fn open_locked(
     }
     // Recover the log first: data must be in the log before it is in a table set.
     let catalog = catalog.start(&*seams.executor)?;
-    catalog.write_format(options.sstable_format);
     let shared = start(directory, options, seams, recovered, catalog, lock, standby);
     Ok(Database {
         shared: Arc::new(shared),

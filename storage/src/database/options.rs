@@ -7,7 +7,6 @@ use crate::base::codec::{index, long};
 use crate::disk::disk_space::volume_bytes;
 use crate::disk::vfs::Vfs;
 use crate::keyspace::Limits;
-use crate::tables::sstable::SstableFormat;
 use crate::upkeep::compaction::{CompactionOptions, UPPER_TABLES_MAX};
 
 /// Memory and disk settings. They affect only performance: every value is safe. On a volume below 4
@@ -64,9 +63,6 @@ pub struct DatabaseOptions {
     /// The compaction rate limit. A low limit leaves more disk bandwidth for other work, but stalls
     /// writes if compaction falls behind. With a limit, one thread compacts. Default `None` (unlimited).
     pub compaction_bytes_per_second: Option<u64>,
-    /// The format of new tables, until [`write_sstables`](crate::Database::write_sstables) changes
-    /// it. Default: the newest.
-    pub sstable_format: SstableFormat,
     /// The minimum manifest size in bytes. Small ones are rewritten more often. Default 4 MiB.
     pub manifest_bytes: u64,
     /// The time between the starts of two scrub passes, which read all files to find corruption.
@@ -94,7 +90,6 @@ impl Default for DatabaseOptions {
             level_0_compaction_tables: 4,
             level_0_stop_tables: 36,
             compaction_bytes_per_second: None,
-            sstable_format: SstableFormat::default(),
             manifest_bytes: 4 << 20,
             scrub_interval: Some(Duration::from_hours(24)),
             scrub_bytes_per_second: 16 << 20,
@@ -168,7 +163,6 @@ impl DatabaseOptions {
             level_0_compaction_tables: 2,
             level_0_stop_tables: 6,
             compaction_bytes_per_second: None,
-            sstable_format: SstableFormat::V2,
             manifest_bytes: 4 << 10,
             scrub_interval: None,
             scrub_bytes_per_second: 16 << 20,

@@ -168,7 +168,7 @@ fn an_empty_append_waits_for_what_was_before() {
 #[test]
 fn entries_of_the_largest_size_are_taken() {
     let (log, executor) = log();
-    let lengths = [ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0, 1];
+    let lengths = [FRAME_ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0, 1];
     for (index, bytes) in (0..4).zip(lengths) {
         log.append(vec![entry(index, bytes)], must()).unwrap();
     }

@@ -32,7 +32,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::manifest::{
     CURRENT_NAME, Edit, ManifestCounters, ManifestPart, ManifestWriter, Record, load_current,
 };
-use crate::tables::sstable::{Birth, BlockCache, SstableFormat, SstableOptions};
+use crate::tables::sstable::{Birth, BlockCache, SstableOptions};
 use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::Version;
 
@@ -87,9 +87,7 @@ pub(crate) struct Catalog {
     time: Arc<GuardedClock>,
     events: Arc<Events>,
     space: Arc<DiskSpace>,
-    /// The format of new tables.
-    format: Mutex<SstableFormat>,
-    /// Their [`SstableOptions::head_bytes`].
+    /// The [`SstableOptions::head_bytes`] of new tables.
     head_bytes: Mutex<u8>,
     /// Held over a write and sync of the manifest, never over reading or writing tables.
     inner: Mutex<Inner>,
@@ -132,18 +130,12 @@ impl Catalog {
         Birth { origin, number }
     }
 
-    /// Sets the format of new tables.
-    pub(crate) fn write_format(&self, format: SstableFormat) {
-        *lock(&self.format) = format;
-    }
-
     pub(crate) fn index_value_heads(&self, head_bytes: u8) {
         *lock(&self.head_bytes) = head_bytes;
     }
 
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> SstableOptions {
-        let format = *lock(&self.format);
-        let mut options = version.options().table(level, format);
+        let mut options = version.options().table(level);
         if self.cache().table_memory().is_scarce() {
             options = options.with_small_root();
         }

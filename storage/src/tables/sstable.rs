@@ -46,7 +46,6 @@ pub(crate) use cursor::SstableCursor;
 pub(crate) use entry_cursor::EntryCursor;
 pub(crate) use error::SstableError;
 pub(crate) use filter::FilterKind;
-pub use format::SstableFormat;
 pub(crate) use format::{Compression, FOOTER_BYTES as TABLE_BYTES_MIN};
 pub(crate) use properties::{Birth, Properties};
 pub(crate) use reader::open_files::OpenFiles;

@@ -434,8 +434,8 @@ fn a_large_entry_is_recovered_and_raises_the_version_of_its_file() {
     let disk = MemFs::new();
     let stage = Stage::on(&disk);
     let database = stage.open().unwrap();
-    let log = database.log_of(3).with_large_entries();
-    for (index, bytes) in [(0, 1), (1, crate::log::LARGE_ENTRY_BYTES_MAX), (2, 1)] {
+    let log = database.log_of(3);
+    for (index, bytes) in [(0, 1), (1, crate::log::ENTRY_BYTES_MAX), (2, 1)] {
         let entry = entry(index, vec![7; bytes]);
         log.append(vec![entry], must()).unwrap();
         stage.executor.run_until_idle();

@@ -47,10 +47,7 @@ fn settings(rng: &SeededRng, kinds: Kinds) -> [Setting; 5] {
     };
     let all = [small, frequent, cold, deferred, DatabaseOptions::default()];
     all.map(|database| Setting {
-        database: DatabaseOptions {
-            sstable_format: one_of(rng, [SstableFormat::V1, SstableFormat::V2]),
-            ..database
-        },
+        database: DatabaseOptions { ..database },
         keyspaces: kinds.options().map(|usual| KeyspaceOptions {
             is_logged: true,
             compaction: one_of(rng, [CompactionStyle::Leveled, CompactionStyle::SizeTiered]),
@@ -71,7 +68,7 @@ fn one_of<T: Copy, const N: usize>(rng: &SeededRng, all: [T; N]) -> T {
 /// Panics if the database differs from the model.
 fn run(setting: &Setting, steps: &[Step]) {
     let stage = Stage::on(&MemFs::new());
-    let mut options = setting.database.clone();
+    let options = setting.database.clone();
     let open = |options: &DatabaseOptions| {
         let database = stage.open_with(options.clone()).unwrap();
         Subject::of(database, setting.keyspaces).unwrap()
@@ -86,10 +83,6 @@ fn run(setting: &Setting, steps: &[Step]) {
             }
             Step::Reopen => {
                 subject.database.close().unwrap();
-                options.sstable_format = match options.sstable_format {
-                    SstableFormat::V1 => SstableFormat::V2,
-                    SstableFormat::V2 => SstableFormat::V1,
-                };
                 subject = open(&options);
             }
         }

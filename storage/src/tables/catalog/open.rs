@@ -168,7 +168,6 @@ impl CatalogRecovery {
             time: Arc::new(time),
             events: Arc::default(),
             head_bytes: Mutex::new(0),
-            format: Mutex::default(),
             next_number: AtomicU64::new(next_number.get()),
             dead_files: self.dead_files,
             manifest: Arc::clone(inner.writer.counters()),

@@ -7,7 +7,7 @@ use super::CompactionStyle;
 use crate::base::codec::index;
 use crate::base::error::{StorageError, check_size};
 use crate::base::kind::KeyspaceKind;
-use crate::tables::sstable::{Compression, FilterKind, SstableFormat, SstableOptions};
+use crate::tables::sstable::{Compression, FilterKind, SstableOptions};
 use crate::tables::stores::StoreKind;
 
 /// [`KeyspaceOptions`](super::KeyspaceOptions) with the kind as a field of its own.
@@ -127,8 +127,8 @@ impl StoredOptions {
         (bytes.is_empty() && options.check().is_ok()).then_some(options)
     }
 
-    /// The writer options for a table of `format` in `level`.
-    pub(crate) fn table(self, level: usize, format: SstableFormat) -> SstableOptions {
+    /// The writer options for a table in `level`.
+    pub(crate) fn table(self, level: usize) -> SstableOptions {
         SstableOptions {
             block_bytes_target: index(u64::from(self.block_bytes)),
             compression: if self.compressed {
@@ -136,12 +136,12 @@ impl StoredOptions {
             } else {
                 Compression::None
             },
-            filter: match (self.filter_bits_per_key, level, format) {
-                (0, _, _) => FilterKind::None,
-                (bits, 0 | 1, _) | (bits, _, SstableFormat::V1) => FilterKind::Bloom(bits),
-                (_, _, SstableFormat::V2) => FilterKind::Fuse,
+            filter: match (self.filter_bits_per_key, level) {
+                (0, _) => FilterKind::None,
+                (bits, 0 | 1) => FilterKind::Bloom(bits),
+                _ => FilterKind::Fuse,
             },
-            hash_index: format == SstableFormat::V2,
+            hash_index: true,
             // The state of a node is unlogged, and keeps its indexes within the cache.
             keeps_short_index: self.is_logged,
             ..SstableOptions::default()
@@ -168,16 +168,15 @@ mod tests {
 
     #[test]
     fn upper_levels_get_the_filter_that_is_built_fast_and_deeper_ones_the_small_one() {
-        let filters = |bits, format| {
+        let filters = |bits| {
             let options = StoredOptions {
                 filter_bits_per_key: bits,
                 ..StoredOptions::unlogged()
             };
-            [0, 1, 2, 6].map(|level| options.table(level, format).filter)
+            [0, 1, 2, 6].map(|level| options.table(level).filter)
         };
         let (bloom, fuse) = (FilterKind::Bloom(12), FilterKind::Fuse);
-        assert_eq!(filters(12, SstableFormat::V2), [bloom, bloom, fuse, fuse]);
-        assert_eq!(filters(12, SstableFormat::V1), [bloom; 4]);
-        assert_eq!(filters(0, SstableFormat::V2), [FilterKind::None; 4]);
+        assert_eq!(filters(12), [bloom, bloom, fuse, fuse]);
+        assert_eq!(filters(0), [FilterKind::None; 4]);
     }
 }

@@ -5,14 +5,12 @@
 use crate::base::codec::{Reader, index, long, push_varint, short};
 use crate::disk::salt::Salt;
 
-/// The table format version. A database reads all formats and writes the configured one, so that
-/// older binaries can still read and receive its tables.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum SstableFormat {
-    /// Readable by every version of this crate. Never used with range deletes or expiring values.
+/// The table format version. A table has the lowest that can hold its contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SstableFormat {
+    /// Without range deletes and expiring values.
     V1,
     /// Adds a hash index to blocks, and smaller filters for deep levels.
-    #[default]
     V2,
 }
 

@@ -3,7 +3,6 @@
 mod crash;
 mod database;
 mod drop_rule;
-mod formats;
 mod job;
 mod merging;
 mod picking;

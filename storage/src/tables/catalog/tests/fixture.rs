@@ -11,7 +11,7 @@ use crate::disk::vfs::MemFs;
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::tables::catalog::*;
-use crate::tables::sstable::{SstableFormat, SstableWriter};
+use crate::tables::sstable::SstableWriter;
 
 pub(crate) struct Fixture {
     pub(crate) disk: MemFs,
@@ -92,7 +92,7 @@ pub(crate) fn write_changes(
     sequence: u64,
 ) -> TableMeta {
     let (vfs, birth) = (&**catalog.vfs(), catalog.birth(catalog.next_number()));
-    let options = StoredOptions::unlogged().table(0, SstableFormat::default());
+    let options = StoredOptions::unlogged().table(0);
     let mut writer = SstableWriter::create(vfs, directory(), birth, options).unwrap();
     for (key, value) in changes {
         let kind = value.as_ref().map_or(Kind::Delete, |_| Kind::Put);

@@ -21,7 +21,7 @@ use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{
     Catalog, CatalogRecovery, CatalogSetup, Committed, StoredOptions, TableChange,
 };
-use crate::tables::sstable::{BlockCache, KeyVersion, SstableFormat, SstableWriter};
+use crate::tables::sstable::{BlockCache, KeyVersion, SstableWriter};
 use crate::tables::version::Version;
 use crate::upkeep::parts::Helpers;
 
@@ -134,11 +134,7 @@ impl JobFixture {
         let mut written = self.written.borrow_mut();
         let catalog = &self.catalog;
         let birth = catalog.birth(catalog.next_number());
-        let options = self
-            .keyspace
-            .version()
-            .options()
-            .table(0, SstableFormat::default());
+        let options = self.keyspace.version().options().table(0);
         let vfs = &**catalog.vfs();
         let mut writer = SstableWriter::create(vfs, directory(), birth, options).unwrap();
         for (key, value) in changes {
