@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kelp_client::{BoxStream, Listener};
 use kelp_wire::{MAGIC, Status};
 use tokio::sync::watch;
@@ -109,7 +110,7 @@ pub(crate) async fn run(
 /// Serves the requests that other nodes relay, until `stop` is set.
 pub(crate) async fn serve_relayed(services: Arc<Services>, stop: watch::Receiver<bool>) {
     let (port, outbound) = (Arc::clone(&services.port), Arc::clone(&services.relay));
-    let serve = move |accepted: relay::Accepted| {
+    let serve = move |accepted: relay::Accepted| -> BoxFuture<'static, ()> {
         let (services, origin) = (Arc::clone(&services), accepted.origin);
         Box::pin(accepted.serve(move |gate, slot| Session::relayed(services, origin, gate, slot)))
     };

@@ -64,7 +64,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{BoxFuture, join, join_all};
 use kelp_client::BoxStream;
 use kelp_redis::Settings;
 use kelp_seams::Monotonic;
@@ -315,7 +315,7 @@ pub(crate) async fn run(
 async fn serve_relayed(context: Arc<RedisContext>, stop: watch::Receiver<bool>) {
     let port = Arc::clone(&context.port);
     let outbound = Arc::clone(&context.services.relay);
-    let serve = move |accepted: super::relay::Accepted| {
+    let serve = move |accepted: super::relay::Accepted| -> BoxFuture<'static, ()> {
         let (context, origin) = (Arc::clone(&context), accepted.origin);
         let signals = accepted.signals();
         Box::pin(

@@ -158,7 +158,7 @@ pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
         .iter()
         .filter(|target| target.categories.contains(&category));
     let mut names: Vec<_> = members.map(|target| target.name).collect();
-    names.sort();
+    names.sort_unstable();
     names.dedup();
     CATEGORIES.contains(&category).then_some(names)
 }

@@ -6,7 +6,7 @@ use kelp_wire::RespVersion;
 use super::{NEW_EXAMPLES, fixture};
 use crate::acl::Rights;
 use crate::testing::{Random, Server, assert_as_recorded, first_with, split};
-use crate::{Reply, Request, Rules, reply_if_in_effect, table};
+use crate::{Reply, Request, Rules, reply_if_in_effect};
 
 fn before_0_3() -> Server {
     Server {

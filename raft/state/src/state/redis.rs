@@ -9,8 +9,8 @@ use bytes::Bytes;
 use kelp_redis::acl::Rights;
 use kelp_redis::rdb::{RdbPiece, RdbWriter};
 use kelp_redis::{
-    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, Rules, ScanCache,
-    Settings, Span, Store,
+    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
+    Span, Store,
 };
 use kelp_storage::{Cached, ConsecutiveKeys, ReadView, StorageError};
 

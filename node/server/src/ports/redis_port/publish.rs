@@ -189,7 +189,7 @@ pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
             Some(_) = calls.join_next() => {}
             () = context.publisher.has_work.notified() => {}
         }
-        for (node, stream) in lock(&context.publisher.streams).by_node.iter_mut() {
+        for (node, stream) in &mut lock(&context.publisher.streams).by_node {
             if !stream.is_sending
                 && (stream.is_down || !stream.queue.is_empty() || stream.count.is_some())
             {

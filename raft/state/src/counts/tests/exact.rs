@@ -3,7 +3,6 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
-use kelp_redis::Rules;
 use kelp_redis::cluster::slot_of;
 use proptest::prelude::*;
 
@@ -11,7 +10,6 @@ use super::*;
 use crate::counts::exact::{LOOKUP_COUNT_MIN, SCOPE_COUNT_MAX};
 use crate::counts::journal::JOURNAL_BYTES_MAX;
 use crate::model::{Expiry, StampMillis};
-use crate::testing::{first_with, last_without};
 
 fn all(database: u8) -> KeyScope {
     KeyScope::of_ranges(database, vec![(Bytes::new(), None)])
