@@ -2,6 +2,8 @@
 //!
 //! [`sim`] runs complete nodes in one process with a seed and a virtual clock. [`alerts`] injects
 //! the faults that need real processes.
+//!
+//! None of this code is linked into `kelp`. `docs/develop/testing.md` explains how to use it.
 
 #![expect(
     clippy::disallowed_methods,

@@ -1,6 +1,9 @@
 //! What an operator gives a node and reads from it: options, certificates, logs and status.
 //!
 //! No read or write passes through this crate, so a release build does not optimise it (ADR 43).
+//!
+//! `config` and `certs` are what a node is given. `status_report` is the status of one node, and
+//! `cluster_view` combines those of all nodes for `kelp status` and the console.
 
 #![expect(
     missing_docs,

@@ -13,6 +13,10 @@
 //! Only a history that continues the target gets a [`Writer`] (ADR 71). The crate knows neither nodes
 //! nor clients, and needs no async runtime. The large futures are boxed, so that they are compiled here
 //! and not in each caller (ADR 43). Format: docs/formats/repository.md.
+//!
+//! `repository`, `generation`, `segment`, `marker` and `note` have the names and formats of the
+//! objects. `admission`, `owner` and `position` decide who may write; `writer` and `prune` write.
+//! `inventory` and `plan` decide what can be restored; `restore` and `verify` follow that plan.
 
 mod admission;
 mod error;

@@ -3,6 +3,15 @@
 //! Each command has one file, in the folder of its kind. It parses its arguments into validated types, writes data to
 //! standard output and messages to standard error, and ends with an [`Exit`] code that scripts may rely on. The environment
 //! is read here once and handed down.
+//!
+//! - `data`, `cluster` and `access` have the commands for keys, for members and shards, and for
+//!   users. `base` has what they share.
+//! - `transfer`, `bench` and `verify` have the commands whose work other crates do.
+//! - `host` runs a node or works on its files, and `dev` runs a local cluster.
+//! - `help` and `shell` each list all commands, so a new command needs a line in both.
+//!
+//! A release build does not optimise this crate, and an `async fn` is compiled in the crate that
+//! awaits it. So enter the server and `kelp-transfer` through blocking functions or boxed futures.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -2,6 +2,12 @@
 //!
 //! `kelp start` hands [`open`] to the server, whose HTTP port passes on every request that is not
 //! for the metrics or a probe. `kelp dev` serves the same page with the other public items.
+//!
+//! `api` shows the steps of a request. For keys, the API is a client of the node's own client port
+//! (ADR 33).
+//!
+//! The page is in the folder `page`. `poll.js` renews the state in `state.js`, and `console.js`
+//! chooses the view that shows it.
 
 mod api;
 mod error;

@@ -1,6 +1,10 @@
 //! The server of Kelp: one node, with its peers, ports and metrics, and the process that runs it.
 //!
 //! ARCHITECTURE.md lists the folders in the order in which they may import each other.
+//!
+//! Spawn a task with `task::spawn`, or with `VitalTasks::spawn` if its panic must stop the node.
+//! Both box the future, which keeps the build short. For the same reason, use `task::join_few` for
+//! a few futures, and `SmallMap` for a few entries.
 
 #![expect(
     missing_docs,

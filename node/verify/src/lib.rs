@@ -8,6 +8,9 @@
 //!
 //! The verdict follows from the history alone, so a saved one gives the same. The crate starts no
 //! process and opens no file: a [`Nemesis`] of the caller executes the faults.
+//!
+//! `run` drives the workloads. Meanwhile `injector` takes faults from `deck`, and `effect` decides
+//! whether each one has worked. `verdict` checks the history, and `report` and `elle` render it.
 
 mod catalog;
 mod deck;

@@ -11,6 +11,9 @@
 //! ```
 //!
 //! A run proves nothing unless enough was acknowledged: see [`Tally`].
+//!
+//! Most modules are one workload each. Those that send Redis commands are in `redis_port`. What
+//! only a client can see goes into the history as a note. The history omits the prefix of the keys.
 
 mod any_client;
 mod append;

@@ -10,6 +10,15 @@
 //! with the same code on a read view, and drops the overlay. The layout is specified in
 //! `docs/formats/redis.md`.
 //!
+//! The modules, from a request down to its rows:
+//! - `table`, `command` and `route` say what each command is, and where it runs.
+//! - `context`, `overlay` and `store` run one request. `rules` has what differs between feature
+//!   versions.
+//! - The handlers are in `types`, `keys`, `sort`, `script`, `server` and `own`.
+//! - `layout`, `collection`, `stored`, `segments` and `expiry_index` turn values into rows.
+//! - `fetch`, `prefetch` and `scan_cache` only make reads faster. No result depends on them.
+//! - `acl` and `shard` decide which keys a request may use, for all ports and for apply.
+//!
 //! Invariants:
 //! - A result depends only on the request, the [`Environment`] and the store's contents. There is no
 //!   clock, socket, thread or hash map order here.

@@ -8,6 +8,10 @@
 //! The crate knows nothing of consensus. `kelp-raft` orders the entries, and calls
 //! [`EntryApplier::apply`] for each.
 //!
+//! Read `model` first, then `state` and `apply`. `access` and `shard` are further parts of the
+//! replicated state. `changes` and `counts` are derived from it on each node, and are not
+//! replicated.
+//!
 //! Invariants:
 //! - The result of an entry depends only on the state and the entry, so all replicas agree.
 //!   Test: `replicas_agree_however_the_log_is_cut`.
