@@ -1,4 +1,4 @@
-//! Runs the code in the crate's README and in the pages of `docs/storage` as doctests.
+//! Runs the code in the crate's README, its guide and its reference page as doctests.
 //!
 //! Only `cargo test --doc` compiles this file, so the package does not need the pages.
 
@@ -19,7 +19,7 @@ pages! {
     iteration: "../../docs/storage/iteration.md",
     kinds: "../../docs/storage/kinds.md",
     migration: "../../docs/storage/migration.md",
-    readers: "../../docs/storage/readers.md",
+    reference: "../../docs/reference/storage.md",
     start: "../../docs/storage/start.md",
     transactions: "../../docs/storage/transactions.md",
     ttl: "../../docs/storage/ttl.md",
