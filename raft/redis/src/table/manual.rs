@@ -8,7 +8,7 @@ use crate::testing::assert_golden;
 const INTRODUCTION: &str = r"# Redis commands
 
 This page is generated from the command table and `raft/redis/src/table/syntax.txt`.
-[Redis clients](clients.md) has the differences from Redis.
+[The Redis reference](redis.md) has the differences from Redis.
 The `KELP.` commands have [their own page](kelp-commands.md).
 
 | Notation | Meaning |
@@ -24,7 +24,7 @@ The `KELP.` commands have [their own page](kelp-commands.md).
 | `first-id`, `last-id` | `5-1` is included and `(5-1` is not. `-` and `+` are the ends. |
 | `encoding` | A signed or unsigned width in bits: `i1` to `i64`, or `u1` to `u63` |
 
-The time of a blocking command is its timeout, and 0 is none.
+The time argument of a blocking command is its timeout. With 0, the command waits without a limit.
 ";
 
 #[test]
@@ -36,5 +36,5 @@ fn the_manual_lists_every_command() {
             writeln!(page, "- `{line}`: {}", spec.summary).unwrap();
         }
     }
-    assert_golden("../../docs/redis/commands.md", &page);
+    assert_golden("../../docs/reference/redis-commands.md", &page);
 }
