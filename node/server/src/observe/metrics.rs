@@ -352,7 +352,7 @@ mod manual {
 
     const PAGE: &str = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/operations/metrics.md"
+        "/../../docs/reference/metrics.md"
     );
 
     /// The page is written by hand up to this line.
