@@ -2,7 +2,7 @@
 #
 #   docker compose --file deploy/compose/compose.yaml up --build
 #
-# docs/operations/containers.md goes on from there. Every node has its own volume of certificates; the key of the
+# docs/operations/kubernetes.md goes on from there. Every node has its own volume of certificates; the key of the
 # authority lies in one that no node sees. The file .env names the project.
 
 version: "3.8"

@@ -6,7 +6,7 @@
 //! call this module. A running node reads a CA key only if it is to sign renewals.
 //!
 //! Secret keys come from the cryptographic library's own generator; the cluster id and serial
-//! numbers come from the [`Rng`] seam. Files are described in `docs/operations/certificates.md`.
+//! numbers come from the [`Rng`] seam. Files are described in `docs/reference/access.md`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The words of a line of `kelp shell`, and text that is safe to show on a terminal.
 //!
 //! [`quote`] is the inverse of [`split`]. A quote opens only at the start of a word, so that
-//! `{"a":1}` and `it's` stay as typed. The syntax is in `docs/use/shell.md`.
+//! `{"a":1}` and `it's` stay as typed. The syntax is in `docs/reference/cli.md`.
 
 use std::fmt::Write as _;
 

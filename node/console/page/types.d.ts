@@ -2,7 +2,7 @@
 
 import type { ApiError } from "./api.js";
 
-// Keys: docs/operations/http-keys.md
+// Keys: docs/operations/http.md
 
 export type Bytes = string | { b64: string };
 /** A cell above 4 KiB has only its start. */
@@ -120,7 +120,7 @@ export interface SlotSummary {
   busiest: SlotUsage[];
 }
 
-// `kelp dev`: docs/operations/http-dev.md
+// `kelp dev`: docs/operations/http.md
 
 export interface Process {
   id: number; state: string; actions: string[]; cut_off?: boolean; failure?: string;

@@ -1,7 +1,7 @@
 //! The Redis port of whole nodes, driven by a client that knows nothing but the protocol.
 //!
 //! A test that needs no real socket, thread or program is better a transcript: see
-//! `docs/develop/transcripts.md`.
+//! `docs/develop/testing.md`.
 
 mod admission;
 mod cached_reads;

@@ -1,7 +1,7 @@
 //! The data directories and backups that the programs of all releases have written.
 //!
 //! `scripts/checks/release-data` records them, with what the old program has reported of them. No
-//! expected value comes from this program. `docs/develop/checks.md` describes the archives.
+//! expected value comes from this program. `docs/develop/testing.md` describes the archives.
 
 mod contents;
 

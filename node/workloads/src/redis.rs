@@ -1,7 +1,7 @@
 //! A minimal Redis client: one connection, one command at a time, no retries.
 //!
 //! Unlike Redis libraries, it reports whether a failed command may have been executed. A partly
-//! sent command was not; otherwise only the node's error decides (docs/redis/clients.md).
+//! sent command was not; otherwise only the node's error decides (docs/reference/redis.md).
 
 use std::sync::Arc;
 use std::time::Duration;

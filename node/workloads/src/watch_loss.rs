@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ClientHost;
 
-/// A cause that docs/operations/shards.md gives for the loss of a WATCH.
+/// A cause that docs/reference/shards.md gives for the loss of a WATCH.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

@@ -1,4 +1,4 @@
-//! Kelp's own commands: revisions, ranges, changes and exactly-once writes (docs/redis/kelp-commands.md).
+//! Kelp's own commands: revisions, ranges, changes and exactly-once writes (docs/reference/kelp-commands.md).
 //!
 //! A revision is sent as a string, because it can exceed what JavaScript and Lua keep of a number.
 

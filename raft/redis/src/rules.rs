@@ -3,7 +3,7 @@
 //! All replicas must get the same result from an entry, whichever program they run and whenever
 //! they replay it. So a change of what a command writes, answers or charges is a rule here, and the
 //! code keeps the other branch for entries from before that version. Only this file maps versions to
-//! rules. `docs/formats/entry.md`, `redis.md` and `access.md` specify them.
+//! rules. `docs/formats` describes the newest rules, and `old-data.md` there the older layouts.
 //!
 //! A rule is a method, so that testing it is one comparison with a constant (ADR 107).
 

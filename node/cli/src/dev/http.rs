@@ -1,4 +1,4 @@
-//! The console of `kelp dev`, which outlives each node. Format: docs/operations/http-dev.md.
+//! The console of `kelp dev`, which outlives each node. Format: docs/operations/http.md.
 //!
 //! ```text
 //! request -> guard -> file

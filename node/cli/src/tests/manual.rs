@@ -11,25 +11,17 @@ use crate::dev::ports;
 
 const CLI: &str = concat!(
     include_str!("../../../../docs/use/cli.md"),
-    include_str!("../../../../docs/use/cli-admin.md"),
-    include_str!("../../../../docs/use/cli-keys.md"),
-    include_str!("../../../../docs/use/cli-status.md"),
-    include_str!("../../../../docs/use/bench.md"),
-    include_str!("../../../../docs/use/dev-cluster.md"),
     include_str!("../../../../docs/use/import-export.md"),
+    include_str!("../../../../docs/reference/cli.md"),
+    include_str!("../../../../docs/reference/import-export.md"),
 );
-const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");
-const GUARANTEES: &str = include_str!("../../../../docs/use/guarantees.md");
+const CONFIGURATION: &str = include_str!("../../../../docs/reference/configuration.md");
+const LIMITS: &str = include_str!("../../../../docs/reference/limits.md");
 const MONITORING: &str = concat!(
     include_str!("../../../../docs/operations/monitoring.md"),
-    include_str!("../../../../docs/operations/dashboards.md"),
-    include_str!("../../../../docs/operations/health.md"),
-    include_str!("../../../../docs/operations/load.md"),
-    include_str!("../../../../docs/operations/logs.md"),
+    include_str!("../../../../docs/reference/monitoring.md"),
 );
-const REDIS: &str = include_str!("../../../../docs/redis/clients.md");
 const UPGRADES: &str = include_str!("../../../../docs/operations/upgrades.md");
-const USERS: &str = include_str!("../../../../docs/operations/users.md");
 
 fn words(page: &str) -> impl Iterator<Item = &str> {
     page.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter))
@@ -135,8 +127,9 @@ fn each_limit_stands_once_and_is_that_of_the_code() {
         ("Reply |", kelp_redis::REPLY_BYTES_MAX / MIB),
         ("Users", kelp_state::access::USERS_MAX),
     ];
-    let tables = [GUARANTEES, REDIS, USERS].map(|page| page.split_once("\n## Limits\n").unwrap().1);
-    let tables = tables.concat();
+    let (_, tables) = LIMITS.split_once("
+## Limits
+").unwrap();
     for (item, limit) in limits {
         let start = format!("\n| {item}");
         let (_, row) = tables.split_once(&start).unwrap();

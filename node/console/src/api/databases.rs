@@ -1,4 +1,4 @@
-//! `GET /api/v1/databases`: how many keys each database has. Format: docs/operations/http-keys.md.
+//! `GET /api/v1/databases`: how many keys each database has. Format: docs/operations/http.md.
 
 use axum::response::Response;
 use kelp_redis::DATABASE_COUNT;

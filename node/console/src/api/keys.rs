@@ -1,4 +1,4 @@
-//! The paths that list, read, write and delete keys, and run commands. Format: docs/operations/http-keys.md.
+//! The paths that list, read, write and delete keys, and run commands. Format: docs/operations/http.md.
 //!
 //! Each handler reads its parameters, then works through a [`Database`]: a client of this node
 //! that has the caller's rights.

@@ -8,7 +8,7 @@
 //!
 //! Connection slots and the memory budget are shared with the client port. A client that needs no
 //! login gets its slot on accept, because Redis clients may connect long before they send a command.
-//! Differences from Redis are listed in docs/redis/clients.md.
+//! Differences from Redis are listed in docs/reference/redis.md.
 
 mod answer;
 mod arguments;

@@ -1,4 +1,4 @@
-//! Plays the transcripts in `testdata/redis_port`: see `docs/develop/transcripts.md`.
+//! Plays the transcripts in `testdata/redis_port`: see `docs/develop/testing.md`.
 //!
 //! Each file gets a process, because the randomness of tokio and openraft can be seeded only for a
 //! whole process. This program starts itself for that.

@@ -1,4 +1,4 @@
-//! For each anomaly of docs/use/verify.md that clients can see, a server that causes it is caught.
+//! For each anomaly of docs/reference/verify.md that clients can see, a server that causes it is caught.
 
 use kelp_history::Anomaly;
 use kelp_redis::Reply;

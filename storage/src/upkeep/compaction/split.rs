@@ -1,7 +1,7 @@
 //! One compaction as merges of disjoint key ranges, which are committed together.
 //!
 //! All merges have the same inputs and the same older tables, and the drop rule decides each key
-//! alone. Their outputs therefore hold what one merge would write (docs/develop/compaction.md).
+//! alone. Their outputs therefore hold what one merge would write (docs/formats/compaction.md).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

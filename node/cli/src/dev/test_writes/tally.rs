@@ -23,7 +23,7 @@ pub(super) struct Tally {
     acknowledged_at: Instant,
 }
 
-/// The field `test_writes` of docs/operations/http-dev.md.
+/// The field `test_writes` of docs/operations/http.md.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Report {
     running: bool,
