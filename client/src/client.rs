@@ -232,15 +232,6 @@ impl Client {
         self.expire_with(key, &options).await
     }
 
-    /// As [`Client::expire`], with a TTL.
-    pub async fn expire_after(
-        &self,
-        key: impl AsRef<[u8]>,
-        ttl: Duration,
-    ) -> Result<bool, ClientError> {
-        self.expire(key, Expiry::After(ttl)).await
-    }
-
     /// As [`Client::expire`], with options that include the expiry.
     pub async fn expire_with(
         &self,

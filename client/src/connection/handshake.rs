@@ -107,7 +107,6 @@ async fn open_at(
         let (address, node) = (address.to_owned(), hello.node.get());
         return Err(ConnectError::ExcludedNode { address, node });
     }
-    handle.shared.agree(hello.features);
     let node_info = Arc::new(NodeInfo {
         hello,
         address: address.to_owned(),

@@ -30,8 +30,6 @@ struct State {
     /// Length of all frames ever put into `outgoing`.
     queued: u64,
     in_flight: InFlight,
-    /// What the node takes.
-    limits: FrameLimits,
     /// Wakes the driver; present while the driver sleeps and has not been woken.
     driver: Option<Waker>,
     /// No deadline in flight is earlier. May be too early, never too late.
@@ -57,7 +55,6 @@ impl Shared {
                 outgoing: BytesMut::new(),
                 queued: 0,
                 in_flight: InFlight::new(options.requests_max, options.request_bytes_max),
-                limits: FrameLimits::FULL,
                 driver: None,
                 deadline_min: None,
                 pending_since: Instant::now(),
@@ -75,11 +72,6 @@ impl Shared {
 
     pub(super) fn closed(&self) -> Option<CloseReason> {
         self.lock().closed.clone()
-    }
-
-    /// Follows the features that the hello has agreed on.
-    pub(super) fn agree(&self, features: u32) {
-        self.lock().limits = FrameLimits::of_features(features);
     }
 
     /// Encodes a request and assigns it a slot, unless the in-flight limit is reached.
@@ -101,7 +93,7 @@ impl Shared {
         }
         let id = state.in_flight.next().request_id();
         let before = state.outgoing.len();
-        encode_within(&mut state.outgoing, id, request, &state.limits)
+        encode_within(&mut state.outgoing, id, request, &FrameLimits::LARGE)
             .map_err(CallError::Invalid)?;
         let frame_bytes = state.outgoing.len() - before;
         state.queued += u64::try_from(frame_bytes).expect("a frame is at most a few MiB");

@@ -119,15 +119,6 @@ impl FrameLimits {
         ..Self::FULL
     };
 
-    /// The limits of requests after a hello that has agreed on `features`.
-    pub const fn of_features(features: u32) -> Self {
-        if features & crate::FEATURE_LARGE_VALUES == 0 {
-            Self::FULL
-        } else {
-            Self::LARGE
-        }
-    }
-
     /// The longest list of Redis commands.
     pub(crate) const fn redis_commands_bytes_max(&self) -> usize {
         let margin = REDIS_COMMANDS_BYTES_MAX - VALUE_BYTES_MAX;

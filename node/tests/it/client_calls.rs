@@ -33,7 +33,8 @@ fn scans_and_watches_show_collections_from_the_creation_of_the_watch() -> Result
         let expected = contents.into_iter().map(Some).chain([None]);
         assert!(events.map(|event| event.content).eq(expected));
 
-        assert!(client.expire_after("p/a", Duration::from_hours(1)).await?);
+        let hour = Expiry::After(Duration::from_hours(1));
+        assert!(client.expire("p/a", hour).await?);
         assert!(client.get("p/a").await?.unwrap().time_left.is_some());
         Ok(())
     })
