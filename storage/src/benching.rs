@@ -116,9 +116,4 @@ impl BenchTable {
     pub fn bytes(&self) -> u64 {
         self.0.bytes()
     }
-
-    /// The memory of index and filter.
-    pub fn pinned_bytes(&self) -> usize {
-        self.0.pinned_bytes()
-    }
 }

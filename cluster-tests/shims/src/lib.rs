@@ -18,8 +18,6 @@ pub use system::*;
 static TAKEN_OVER: AtomicBool = AtomicBool::new(false);
 static STATE: AtomicU64 = AtomicU64::new(0);
 static NOW_NANOS: AtomicU64 = AtomicU64::new(0);
-static RANDOM_CALLS: AtomicU64 = AtomicU64::new(0);
-static CLOCK_CALLS: AtomicU64 = AtomicU64::new(0);
 
 /// Derives all further randomness from `seed` and resets the clocks to their start.
 pub fn take_over(seed: u64) {
@@ -44,10 +42,4 @@ pub fn outside<T>(work: impl FnOnce() -> T) -> T {
 /// Sets the clocks to `nanos` nanoseconds after their start.
 pub fn set_time(nanos: u64) {
     NOW_NANOS.store(nanos, Ordering::Relaxed);
-}
-
-/// Counts of the calls for randomness and for time that were intercepted in this process.
-pub fn calls() -> (u64, u64) {
-    let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-    (read(&RANDOM_CALLS), read(&CLOCK_CALLS))
 }

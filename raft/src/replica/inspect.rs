@@ -61,7 +61,6 @@ impl Raft {
         InspectedWork {
             log_files: self.inner.log.file_count(),
             frozen_memtables: self.inner.state.keyspace().frozen_memtables(),
-            snapshots_sent: counters.sent.load(Ordering::Relaxed),
             snapshots_installed: counters.installed.load(Ordering::Relaxed),
             snapshot_bytes_received: counters.received_bytes.load(Ordering::Relaxed),
             reads_waited: self.inner.reads_waited.load(Ordering::Relaxed),

@@ -85,8 +85,6 @@ pub struct InspectedWork {
     pub log_files: usize,
     /// Memtables of the state that are waiting to be flushed or being flushed.
     pub frozen_memtables: usize,
-    /// Snapshots that were sent and installed by their receivers.
-    pub snapshots_sent: u64,
     /// Snapshots that were installed here.
     pub snapshots_installed: u64,
     /// Bytes of snapshots that were received, those of transfers that failed included.

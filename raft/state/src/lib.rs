@@ -68,8 +68,7 @@ pub use payload::{
 };
 pub use state::{
     AppliedRecord, CachedRecord, CachedRequest, ChainRecord, Epoch, EpochRow, Fetcher, HashPass,
-    INDEXED_HEAD_BYTES, Limits, MembershipRecord, MetaKey, Misses, NodeProgress, NotCached, Page,
-    PageLimits, Record, RedisView, Scan, ScanRange, ScanStep, ScanSteps, StateError, StateKey,
-    StateReader, StateView, cluster_ranges, collection_prefix_bytes, encode_newest_node,
-    encode_revision_base,
+    INDEXED_HEAD_BYTES, Limits, MembershipRecord, MetaKey, Misses, NodeProgress, NotCached, Record,
+    RedisView, Scan, ScanRange, ScanStep, ScanSteps, StateError, StateKey, StateReader, StateView,
+    cluster_ranges, collection_prefix_bytes, encode_newest_node, encode_revision_base,
 };

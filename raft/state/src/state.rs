@@ -52,7 +52,7 @@ pub(crate) use record::{Form, RECORD_HEAD_BYTES, put_record_head};
 pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;
 pub(crate) use redis::{EntryStore, load_settings, run_or_roll_back};
-pub use scan::{Page, PageLimits, Scan, ScanRange, ScanStep, ScanSteps};
+pub use scan::{Scan, ScanRange, ScanStep, ScanSteps};
 pub(crate) use session::SessionRecord;
 pub(crate) use transaction::reply_of;
 pub use view::{CachedRecord, StateReader, StateView};

@@ -4,7 +4,7 @@ use std::arch::asm;
 use std::ffi::{c_int, c_uint, c_void};
 use std::sync::atomic::Ordering;
 
-use crate::{CLOCK_CALLS, NOW_NANOS, RANDOM_CALLS, STATE, TAKEN_OVER};
+use crate::{NOW_NANOS, STATE, TAKEN_OVER};
 
 /// Where the monotonic clock starts: anything but zero, from which some programs subtract.
 const MONOTONIC_START_SECONDS: i64 = 1_000;
@@ -34,7 +34,6 @@ fn next_number() -> u64 {
 /// # Safety
 /// `out` points to `length` bytes that may be written.
 unsafe fn fill(out: *mut c_void, length: usize) {
-    RANDOM_CALLS.fetch_add(1, Ordering::Relaxed);
     let out = out.cast::<u8>();
     for start in (0..length).step_by(8) {
         let bytes = next_number().to_le_bytes();
@@ -157,7 +156,6 @@ pub unsafe extern "C" fn clock_gettime(clock: c_int, out: *mut libc::timespec) -
         let result = unsafe { enter_kernel(CLOCK_GETTIME, arguments) };
         return c_int::try_from(answer(result)).unwrap_or(-1);
     }
-    CLOCK_CALLS.fetch_add(1, Ordering::Relaxed);
     let nanos = NOW_NANOS.load(Ordering::Relaxed);
     let start = match clock {
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => WALL_START_SECONDS,

@@ -40,11 +40,6 @@ impl BatchBuilder {
         self.parts.append(&OperationRef::Delete { key })
     }
 
-    /// Bytes of the batch so far.
-    pub fn bytes(&self) -> usize {
-        self.parts.bytes()
-    }
-
     /// The batch; `None` when nothing was added.
     pub fn finish(self) -> Option<Batch> {
         let is_empty = self.parts.is_empty();

@@ -117,11 +117,6 @@ impl EntryBuilder {
         &self.sub_batches
     }
 
-    /// The number of commands so far.
-    pub const fn command_count(&self) -> usize {
-        self.command_count
-    }
-
     /// Bytes of the sub-batches so far.
     pub const fn bytes(&self) -> usize {
         self.bytes

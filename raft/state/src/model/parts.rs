@@ -40,10 +40,6 @@ impl PartsBuilder {
         self.count == 0
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes.len()
-    }
-
     pub(super) fn finish(mut self) -> BytesMut {
         self.bytes[..COUNT_BYTES].copy_from_slice(&self.count.to_be_bytes());
         self.bytes

@@ -98,11 +98,6 @@ impl ReplyStatus {
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|status| status.get() == number)
     }
-
-    /// Whether the command itself was refused, so that a retry cannot help.
-    pub const fn is_refusal(self) -> bool {
-        self.get() >= Self::Malformed.get()
-    }
 }
 
 /// The answer to one command.

@@ -8,13 +8,12 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Boot;
 use super::codec::{DecodeError, SliceReader, length_u32, shared};
-use super::command::{Command, CommandHead, Commands};
+use super::command::{Command, Commands};
 use super::ids::{BatchNumber, NodeId};
 use super::limits::{
     COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MIN, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX,
     LARGE_COMMAND_BYTES_MAX,
 };
-use super::operation::OperationRef;
 
 /// Node, boot, batch, floor, count and length.
 pub(crate) const SUB_BATCH_HEAD_BYTES: usize = 2 + 8 + 8 + 8 + 4 + 4;
@@ -157,49 +156,10 @@ impl SubBatchBuilder {
         Self::default()
     }
 
-    /// Bytes of the commands so far.
-    pub fn bytes(&self) -> usize {
-        self.commands.len()
-    }
-
-    /// The number of commands so far.
-    pub const fn command_count(&self) -> u32 {
-        self.command_count
-    }
-
-    /// Whether no command was appended yet.
-    pub const fn is_empty(&self) -> bool {
-        self.command_count == 0
-    }
-
     /// Appends a command and returns its position, which is also the position of its reply.
     pub fn append(&mut self, command: &Command) -> Result<usize, AppendError> {
         let position = self.admit(command.encoded_bytes())?;
         command.encode_into(&mut self.commands);
-        Ok(position)
-    }
-
-    /// Appends an operation straight from borrowed bytes; otherwise like [`append`](Self::append).
-    ///
-    /// The opcode and flags come from `operation`; those in `head` are ignored.
-    ///
-    /// # Panics
-    /// If a key is longer than the format allows; callers must validate it first.
-    pub fn append_operation(
-        &mut self,
-        head: CommandHead,
-        operation: &OperationRef<'_>,
-    ) -> Result<usize, AppendError> {
-        let head = CommandHead {
-            identity: head.identity,
-            ..operation.head(head.database)
-        };
-        let body_bytes = operation.body_bytes();
-        let encoded_bytes = head.encoded_bytes(body_bytes);
-        let position = self.admit(encoded_bytes)?;
-        self.commands.reserve(encoded_bytes);
-        head.encode_into(body_bytes, &mut self.commands);
-        operation.encode_body_into(&mut self.commands);
         Ok(position)
     }
 

@@ -150,19 +150,8 @@ impl<'a> RedisView<'a> {
         Ok(outcome)
     }
 
-    /// The record of a key; `None` if it is absent or cannot be read within a request's budget.
-    pub fn lookup(
-        &mut self,
-        database: u8,
-        key: &[u8],
-    ) -> Result<Option<kelp_redis::Value>, StateError> {
-        match Context::new(&self.store, &mut self.overlay, self.environment, database).lookup(key) {
-            Err(Error::OverBudget | Error::Reply(_)) => Ok(None),
-            found => found.map_err(|error| self.store.cause_of(&error)),
-        }
-    }
-
-    /// Like `lookup`, with an empty body. It finds a string of any length.
+    /// The record of a key with an empty body; `None` if it is absent or cannot be read within a
+    /// request's budget. It finds a string of any length.
     pub fn head(
         &mut self,
         database: u8,

@@ -137,11 +137,6 @@ impl Scan {
         }
     }
 
-    /// The type of the record that was returned last.
-    pub fn kind(&self) -> Kind {
-        self.kind
-    }
-
     /// Decodes the record of an engine entry; `None` if it has expired.
     fn read(&mut self, key: &[u8], value: Bytes) -> Result<Option<Record>, StateError> {
         let (form, mut record) = Record::decode_at(key, value)?;
@@ -279,45 +274,4 @@ impl Iterator for ScanSteps {
 fn user_key(mut key: Bytes) -> Bytes {
     key.advance(2.min(key.len()));
     key
-}
-
-/// How much a page may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PageLimits {
-    /// Most records.
-    pub count_max: usize,
-    /// Most bytes of user keys and values; the first record is returned even if it is larger.
-    pub bytes_max: usize,
-}
-
-/// One piece of a scan.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page {
-    /// The records in the order of the scan.
-    pub records: Vec<(Bytes, Record)>,
-    /// The user key of the record after them: where the next page begins, inclusive.
-    pub next: Option<Bytes>,
-}
-
-impl Page {
-    pub(super) fn collect(scan: Scan, limits: PageLimits) -> Result<Self, StateError> {
-        let mut page = Self {
-            records: Vec::new(),
-            next: None,
-        };
-        let mut bytes = 0_usize;
-        for found in scan {
-            let (key, record) = found?;
-            bytes = bytes
-                .saturating_add(key.len())
-                .saturating_add(record.value.len());
-            let fits = page.records.len() < limits.count_max && bytes <= limits.bytes_max;
-            if !fits && !(page.records.is_empty()) {
-                page.next = Some(key);
-                break;
-            }
-            page.records.push((key, record));
-        }
-        Ok(page)
-    }
 }

@@ -21,7 +21,7 @@ use super::meta::{
 };
 use super::progress::NodeProgress;
 use super::record::{Form, Record};
-use super::scan::{Page, PageLimits, Scan, ScanRange};
+use super::scan::{Scan, ScanRange};
 use crate::apply::last_revision;
 use crate::model::{
     ChainHash, Deadline, DecodeError, GroupId, LogIndex, MachineClock, NodeId, ReplicatedTime,
@@ -263,11 +263,6 @@ impl StateView {
     /// The records of `range` in its order, without those whose deadline has passed.
     pub fn scan(&self, range: ScanRange) -> Scan {
         Scan::new(self.clone(), range)
-    }
-
-    /// The first records of `range`, as many as `limits` allow but at least one if there is one.
-    pub fn page(&self, range: ScanRange, limits: PageLimits) -> Result<Page, StateError> {
-        Page::collect(self.scan(range), limits)
     }
 
     /// The number of keys of any type in `range`, counted up to `count_max`.

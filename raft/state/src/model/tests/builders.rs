@@ -7,31 +7,6 @@ fn value(bytes: usize) -> Operation {
 }
 
 #[test]
-fn borrowed_operation_is_encoded_like_an_owned_command() {
-    let identity = Some(CommandIdentity {
-        session: SessionId::new(9),
-        sequence: 4,
-        floor: 2,
-    });
-    let head = CommandHead {
-        identity,
-        ..CommandHead::new(CommandOpcode::PUT, 1)
-    };
-    let operation = set("key", "value");
-    let owned = Command {
-        identity,
-        ..operation.command(1)
-    };
-    let mut builder = SubBatchBuilder::new();
-    assert_eq!(builder.append(&owned), Ok(0));
-    assert_eq!(builder.append_operation(head, &operation.borrow()), Ok(1));
-    let sub_batch = builder.take(id(1, 1, 1), BatchNumber::FIRST);
-    let commands: Vec<_> = sub_batch.commands().collect::<Result<_, _>>().unwrap();
-    assert_eq!(commands[0], commands[1]);
-    assert!(builder.is_empty());
-}
-
-#[test]
 fn sub_batch_is_full_at_its_target_but_takes_one_large_command() {
     let mut builder = SubBatchBuilder::new();
     assert_eq!(builder.append(&value(VALUE_BYTES_MAX).command(0)), Ok(0));
@@ -67,7 +42,6 @@ fn entry_builder_equals_the_entry_that_it_builds() {
     let mut builder = EntryBuilder::new();
     builder.push(first.clone()).unwrap();
     builder.push(second.clone()).unwrap();
-    assert_eq!(builder.command_count(), 2);
     let bytes = builder.finish(StampMillis::new(5));
     let entry = Entry {
         stamp: StampMillis::new(5),

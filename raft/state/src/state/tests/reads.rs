@@ -163,24 +163,6 @@ fn scan_whose_bounds_cross_is_empty() {
 }
 
 #[test]
-fn page_stops_at_its_limits_and_names_the_next_key() {
-    let view = view_of(&[(0, b"aa"), (0, b"bb"), (0, b"cc")]);
-    let page = |count_max, bytes_max| {
-        let limits = PageLimits {
-            count_max,
-            bytes_max,
-        };
-        let page = view.page(ScanRange::all(0), limits).unwrap();
-        (page.records.len(), page.next)
-    };
-    assert_eq!(page(2, 100), (2, Some(Bytes::from_static(b"cc"))));
-    assert_eq!(page(9, 8), (2, Some(Bytes::from_static(b"cc"))));
-    assert_eq!(page(9, 7), (1, Some(Bytes::from_static(b"bb"))));
-    assert_eq!(page(9, 0), (1, Some(Bytes::from_static(b"bb"))));
-    assert_eq!(page(3, 12), (3, None));
-}
-
-#[test]
 fn count_stops_at_its_bound() {
     let view = view_of(&[(0, b"a"), (0, b"b"), (0, b"c"), (1, b"d")]);
     assert_eq!(view.count(ScanRange::all(0), 10).unwrap(), 3);
@@ -246,7 +228,6 @@ proptest! {
         start in bound(),
         end in bound(),
         reverse: bool,
-        page_count in 1..5_usize,
     ) {
         let keyspace = keyspace();
         let encoded = records
@@ -264,27 +245,12 @@ proptest! {
         if reverse {
             expected.reverse();
         }
-        let range = ScanRange { database, start: start.clone(), end: end.clone(), reverse };
+        let range = ScanRange { database, start, end, reverse };
         let all: Vec<_> = view
-            .scan(range.clone())
+            .scan(range)
             .map(|found| found.unwrap())
             .map(|(key, record)| (key, record.value))
             .collect();
-        prop_assert_eq!(&all, &expected);
-
-        let limits = PageLimits { count_max: page_count, bytes_max: usize::MAX };
-        let mut paged = Vec::new();
-        let mut range = range;
-        loop {
-            let page = view.page(range.clone(), limits).unwrap();
-            paged.extend(page.records.into_iter().map(|(key, record)| (key, record.value)));
-            let Some(next) = page.next else { break };
-            if reverse {
-                range.end = Bound::Included(next);
-            } else {
-                range.start = Bound::Included(next);
-            }
-        }
-        prop_assert_eq!(paged, expected);
+        prop_assert_eq!(all, expected);
     }
 }

@@ -125,11 +125,6 @@ impl EveryCrash {
         Self::default()
     }
 
-    /// How many choices the last crash had.
-    pub fn choices(&self) -> usize {
-        self.path.len()
-    }
-
     /// Moves to the next outcome after a crash; false if there is none.
     pub fn advance(&mut self) -> bool {
         self.path.truncate(self.depth);

@@ -1,8 +1,7 @@
 //! Round trips and refusals of the forward message.
 
 use kelp_state::{
-    BatchNumber, Boot, CommandHead, CommandReply, OperationRef, Revision, SubBatchBuilder,
-    SubBatchId,
+    BatchNumber, Boot, CommandReply, Operation, Revision, SubBatchBuilder, SubBatchId,
 };
 
 use super::*;
@@ -10,10 +9,8 @@ use crate::golden;
 
 fn sub_batch(node: u16) -> SubBatch {
     let mut builder = SubBatchBuilder::new();
-    let operation = OperationRef::put(b"k", b"v");
-    builder
-        .append_operation(CommandHead::new(operation.opcode(), 0), &operation)
-        .expect("it fits");
+    let command = Operation::put("k".into(), "v".into()).command(0);
+    builder.append(&command).expect("it fits");
     let id = SubBatchId {
         node: NodeId::new(node),
         boot: Boot::new(3),
