@@ -406,12 +406,7 @@ impl Node {
         &self.readiness
     }
 
-    /// Resolves with the reason when the node can no longer serve and the process must exit.
-    pub async fn failed(&self) -> String {
-        self.ended().await.reason
-    }
-
-    /// Like [`Node::failed`], and also reports whether a restart may help.
+    /// Resolves when the node can no longer serve and the process must exit.
     pub async fn ended(&self) -> NodeEnd {
         let end = tokio::select! {
             reason = self.replica.raft.stopped() => NodeEnd::of_raft(&reason),

@@ -74,27 +74,6 @@ pub(crate) struct HttpPort {
     pub(crate) console: Option<Arc<dyn Console>>,
 }
 
-/// Serves the HTTP port until `stop` is set or its sender is dropped, then closes all connections.
-///
-/// It knows no users: each client that `tls` accepts may read the metrics and the probes. It has
-/// no console.
-pub async fn run(
-    listener: Box<dyn Listener>,
-    tls: PortTls,
-    observer: Observer,
-    readiness: Arc<dyn ReadinessSource>,
-    stop: watch::Receiver<bool>,
-) {
-    let port = HttpPort {
-        tls,
-        observer,
-        readiness,
-        access: None,
-        console: None,
-    };
-    port.serve(listener, stop).await;
-}
-
 impl HttpPort {
     /// Serves until `stop` is set or its sender is dropped, then closes all connections.
     pub(crate) async fn serve(self, listener: Box<dyn Listener>, stop: watch::Receiver<bool>) {

@@ -142,11 +142,11 @@ impl TestNode {
     pub(super) fn wait_for_failure(&mut self) -> String {
         let (runtime, node) = self.running.take().expect("the node runs");
         block_in_place(|| {
-            let failed = runtime.block_on(async { timeout(TIMEOUT, node.failed()).await });
+            let ended = runtime.block_on(async { timeout(TIMEOUT, node.ended()).await });
             drop(node);
             // Its directory is free when this returns.
             runtime.shutdown_timeout(TIMEOUT);
-            failed.expect("the node ends by itself")
+            ended.expect("the node ends by itself").reason
         })
     }
 

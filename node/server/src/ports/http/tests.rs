@@ -40,10 +40,14 @@ async fn port() -> Port {
     let address = listener.local_addr().unwrap().to_string();
     let readiness = Arc::new(Switch::default());
     let (stop, stopped) = watch::channel(false);
-    let observer = crate::observe::tests::observer(0);
-    let source = Arc::clone(&readiness) as Arc<dyn ReadinessSource>;
-    let tls = PortTls::plaintext();
-    let task = tokio::spawn(run(listener, tls, observer, source, stopped));
+    let port = HttpPort {
+        tls: PortTls::plaintext(),
+        observer: crate::observe::tests::observer(0),
+        readiness: Arc::clone(&readiness) as _,
+        access: None,
+        console: None,
+    };
+    let task = tokio::spawn(port.serve(listener, stopped));
     Port {
         address,
         readiness,

@@ -85,6 +85,8 @@ pub(crate) enum BackupStep {
     End {
         /// The number of the copy.
         copy: u64,
+        /// False if the receiver has no complete backup.
+        complete: Option<bool>,
     },
 }
 
@@ -120,8 +122,8 @@ impl Wanted {
     }
 }
 
-/// The steps for shards, and those that read a copy in another form than its files. Older nodes
-/// refuse them.
+/// The steps for shards, and those that read a copy in another form than its files. A node of
+/// 0.4.0 refuses those of an export.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CopyStep {
@@ -222,15 +224,14 @@ impl BackupService {
             }
             Ok(CopyStep::BeginShard(_)) | Err(_) => {}
         }
-        let is_complete = is_complete(&step);
         let step = serde_json::from_slice(&step);
         let step = step.map_err(|error| (Status::BadRequest, error.to_string()))?;
         match step {
             BackupStep::Begin => self.begin(Wanted::default(), deadline).await,
             BackupStep::Read { copy, file, offset } => self.read(copy, file, offset).await,
-            BackupStep::End { copy } => {
+            BackupStep::End { copy, complete } => {
                 let ended = lock(&self.copies).remove(&copy);
-                if is_complete && ended.as_ref().is_some_and(|copy| copy.is_current) {
+                if complete != Some(false) && ended.as_ref().is_some_and(|copy| copy.is_current) {
                     let now = self.parts.clock.wall().get();
                     self.parts.taken.store(now, Ordering::Relaxed);
                 }
@@ -429,20 +430,6 @@ impl BackupService {
     }
 }
 
-/// Whether the end step reports a complete backup. Older clients omit the flag, which means yes.
-fn is_complete(step: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Step {
-        end: End,
-    }
-    #[derive(Deserialize)]
-    struct End {
-        complete: Option<bool>,
-    }
-    let step: Result<Step, _> = serde_json::from_slice(step);
-    step.is_ok_and(|step| step.end.complete.unwrap_or(true))
-}
-
 fn check_capacity(
     copies: &BTreeMap<u64, Copying>,
     is_export: bool,
@@ -494,21 +481,5 @@ async fn expire_idle(service: Weak<BackupService>, number: u64) {
         wait = SILENCE_MAX
             .saturating_sub(silent)
             .max(Duration::from_secs(1));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_backup_is_complete_unless_its_receiver_says_otherwise() {
-        assert!(is_complete(br#"{"end":{"copy":7}}"#));
-        assert!(is_complete(br#"{"end":{"copy":7,"complete":true}}"#));
-        assert!(!is_complete(br#"{"end":{"copy":7,"complete":false}}"#));
-        assert!(!is_complete(br#""begin""#));
-        let end: BackupStep = serde_json::from_str(r#"{"end":{"copy":7,"complete":true}}"#)
-            .expect("older nodes pass over what they do not know");
-        assert_eq!(end, BackupStep::End { copy: 7 });
     }
 }

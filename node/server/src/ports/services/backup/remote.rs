@@ -5,7 +5,6 @@ use kelp_client::{Client, ClientError, Status};
 use kelp_redis::rdb::RdbPiece;
 use kelp_storage::Backup;
 use serde::Serialize;
-use serde_json::json;
 
 use super::export::decode_piece;
 use super::{BackupStep, CopyStep, ExportRequest, TakeError, Wanted};
@@ -49,7 +48,10 @@ impl<'a> RemoteCopy<'a> {
 
     /// Releases the copy. `is_backup` makes it the node's last backup.
     pub async fn end(self, is_backup: bool) {
-        let end = json!({"end": {"copy": self.copy, "complete": is_backup}});
+        let end = BackupStep::End {
+            copy: self.copy,
+            complete: Some(is_backup),
+        };
         // Best effort: the copy expires anyway.
         drop(request(self.client, end).await);
     }

@@ -10,8 +10,6 @@ use super::{RemoteCopy, Wanted, succession};
 pub struct Taken {
     /// The backup's metadata.
     pub backup: Backup,
-    /// The number of files.
-    pub files: usize,
     /// Their total size.
     pub bytes: u64,
     /// Bytes copied; the rest was already present.
@@ -119,7 +117,6 @@ async fn receive(
     folder.seal(&backup)?;
     Ok(Taken {
         backup,
-        files: files.len(),
         bytes,
         copied_bytes,
         repaired,
