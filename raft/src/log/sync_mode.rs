@@ -108,7 +108,7 @@ impl LogSync {
         *self.mode.lock()
     }
 
-    /// Whether the disk is busy with an entry that needs feature version 12 for its size.
+    /// Whether the disk is busy with an entry of more than [`kelp_state::ENTRY_BYTES_MAX`].
     pub(crate) fn is_syncing_large_entry(&self) -> bool {
         Arc::strong_count(&self.large_appends) > 1
     }

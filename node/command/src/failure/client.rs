@@ -20,7 +20,7 @@ pub fn unreached_hint(reason: &str) -> &'static str {
 /// Adds advice to a refusal, unless the node's message already contains it.
 pub fn with_hint(failure: Failure, status: Status) -> Failure {
     match status {
-        // The client port takes connections without a certificate, except in release 0.1.0.
+        // The client port takes connections without a certificate.
         Status::Refused if failure.message.contains("CertificateRequired") => failure
             .hint(format!(
                 "the peer port of a node answers like this: {CLIENT_PORT_HINT}"

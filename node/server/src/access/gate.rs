@@ -200,7 +200,7 @@ impl AccessGate {
         if self.is_ended {
             return Verdict::Refused(AccessRefusal::NoLogin);
         }
-        // Release 0.1.0 accepted any password of `default`, also from a client with a certificate.
+        // While the cluster is open, a client with a certificate may send any password of `default`.
         if name == b"default" && !self.peer.allows_anonymous && self.is_open_legacy() {
             return Verdict::Allowed;
         }

@@ -145,7 +145,7 @@ async fn send(client: &Client, database: u8, commands: &[Command]) -> Result<Rep
         }) => Ok(Reply::Error(
             format!("ERR {}", message.trim_start_matches("ERR ")).into(),
         )),
-        // An older node takes no large values.
+        // The client refuses a request over its limits.
         Err(ClientError::Invalid(error)) => Ok(Reply::Error(format!("ERR {error}").into())),
         // Short commands, such as LPOP, can have replies that are too large to keep or to send.
         Err(ClientError::AnswerLost { .. }) => Ok(Reply::Array(vec![LOST; commands.len()])),

@@ -1,6 +1,6 @@
 //! Finds the nodes to which a command about one shard must go. Nodes forward only queries.
 //!
-//! A cluster that gives no map, because of its release or the user's rights, is one shard.
+//! A cluster that gives no map, because of the user's rights, is one shard.
 
 use std::time::Duration;
 

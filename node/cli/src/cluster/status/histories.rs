@@ -15,7 +15,7 @@ use crate::base::output::printable;
 /// The table shows a node that is slower.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Endpoints that do not answer, or run an older release, are left out.
+/// Endpoints that do not answer are left out.
 pub(super) async fn compare(target: &Target) -> Result<(), Failure> {
     if target.endpoints.len() < 2 {
         return Ok(());

@@ -1,8 +1,8 @@
 //! The leader's queue of sub-batches and of the senders that wait for their outcomes.
 //!
-//! A node resends a sub-batch after a link failure; older versions also after a slow reply. While
-//! the first copy is queued or being committed, a duplicate is dropped and gets the first one's
-//! outcome. So late replies add no duplicates to the log, and each node queues at most its window.
+//! A node resends a sub-batch after a link failure. While the first copy is queued or being
+//! committed, a duplicate is dropped and gets the first one's outcome. So late replies add no
+//! duplicates to the log, and each node queues at most its window.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
