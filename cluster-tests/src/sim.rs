@@ -41,7 +41,7 @@ mod trace;
 pub(crate) mod workload;
 pub(crate) mod world;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use kelp_admin::lock::lock;
 
 pub use disk::{Damage, DamageMode, DiskSpeed};
 pub(crate) use disk::{DamageTarget, DiskFault, DiskFaultKind, FileClass, SimDisk};
@@ -55,8 +55,3 @@ pub use net::NetProfile;
 pub(crate) use net::{Cut, Death};
 pub use report::{Outcome, Report};
 pub use trace::Trace;
-
-/// Ignores poison: the run fails with the panic itself, and its report must still be made.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

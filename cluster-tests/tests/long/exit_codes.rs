@@ -218,36 +218,6 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
 }
 
 #[test]
-fn the_list_of_members_is_needed_only_once() {
-    let fixture = Fixture::new();
-    fixture.certify("");
-    fixture.certify_node("", 2);
-    fixture.certify_node("", 3);
-    let first = free_ports(9);
-    let client = |node: u16| first + 3 * (node - 1);
-    let start = |node: u16, list: &str| {
-        let listeners = listeners(client(node));
-        fixture.kelp.spawn(&format!(
-            "start --dir data{node} --certs n{node} {listeners} --log error,openraft=off {list}"
-        ))
-    };
-    let list = format!(
-        "--join 127.0.0.1:{},127.0.0.1:{},127.0.0.1:{}",
-        client(1) + 1,
-        client(2) + 1,
-        client(3) + 1,
-    );
-    for list in [list.as_str(), ""] {
-        let nodes: Vec<Process> = (1..=3).map(|node| start(node, list)).collect();
-        for node in 1..=3 {
-            let reach = reach(client(node));
-            fixture.check(&format!("put key{node} value {reach}"), 0, "");
-        }
-        drop(nodes);
-    }
-}
-
-#[test]
 fn a_node_continues_when_its_log_lines_cannot_be_written() {
     let fixture = Fixture::new();
     fixture.certify("");

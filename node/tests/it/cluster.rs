@@ -145,15 +145,6 @@ impl TestCluster {
         at
     }
 
-    /// Moves a stopped node to new ports. It gets only seeds, not the member list.
-    pub(crate) fn move_to_other_ports(&mut self, at: usize, seeds: Vec<String>) {
-        let node = &mut self.nodes[at];
-        let name = node.member.name.clone();
-        (_, node.member) = member(node.id.get());
-        node.member.name = name;
-        node.seeds = Some(seeds);
-    }
-
     /// Switches to a new CA, which the existing nodes do not trust.
     pub(crate) fn change_authority(&mut self) {
         let cluster = ClusterId::new([8; 16]);

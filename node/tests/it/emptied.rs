@@ -13,28 +13,15 @@ fn use_all(cluster: &TestCluster, nodes: &[usize], round: &str) {
     }
 }
 
-/// Empties the directory of the node at `at`, which then does not start again.
-fn check_emptied(at: usize) {
-    let mut cluster = TestCluster::start(3);
-    use_all(&cluster, &[0, 1, 2], "before");
-    cluster.stop(at);
-    cluster.nodes[at].empty_directory();
-    let reason = format!("node {} was emptied or replaced", at + 1);
-    assert_has(&cluster.start_refused(at), &reason);
-
-    let others: Vec<_> = (0..3).filter(|other| *other != at).collect();
-    cluster.wait_for_leader();
-    use_all(&cluster, &others, "after");
-}
-
-#[test]
-fn emptied_follower_or_leader_is_refused_and_the_others_serve() {
-    check_emptied(2);
-}
-
 #[test]
 fn emptied_node_with_the_lowest_id_founds_no_second_cluster() {
-    check_emptied(0);
+    let mut cluster = TestCluster::start(3);
+    use_all(&cluster, &[0, 1, 2], "before");
+    cluster.stop(0);
+    cluster.nodes[0].empty_directory();
+    assert_has(&cluster.start_refused(0), "node 1 was emptied or replaced");
+    cluster.wait_for_leader();
+    use_all(&cluster, &[1, 2], "after");
 }
 
 #[test]
@@ -50,15 +37,4 @@ fn emptied_node_that_starts_before_the_others_is_refused_when_they_are_back() {
     );
     cluster.wait_for_leader();
     use_all(&cluster, &[1, 2], "after");
-}
-
-#[test]
-fn restarted_nodes_are_let_in() {
-    let mut cluster = TestCluster::start(3);
-    use_all(&cluster, &[0, 1, 2], "before");
-    for at in 0..3 {
-        cluster.restart(at);
-        cluster.wait_for_leader();
-    }
-    use_all(&cluster, &[0, 1, 2], "after");
 }

@@ -15,8 +15,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The faults injected for one address.
 #[derive(Default)]
 struct Link {
-    /// Replies are held back.
-    silent: bool,
     /// New connections never open.
     unreachable: bool,
     /// Connections with a lower number are broken.
@@ -35,11 +33,6 @@ pub(crate) struct TestTransport {
 }
 
 impl TestTransport {
-    /// From now on nothing comes back from `target`; requests still arrive there.
-    pub(crate) fn hold_replies(&self, target: &str) {
-        self.change(target, |link| link.silent = true);
-    }
-
     /// From now on dialling `target` takes for ever.
     pub(crate) fn hold_dials(&self, target: &str) {
         self.change(target, |link| link.unreachable = true);
@@ -57,10 +50,7 @@ impl TestTransport {
 
     /// Breaks the open connections to `target`; new ones work.
     pub(crate) fn break_connections(&self, target: &str) {
-        self.change(target, |link| {
-            link.silent = false;
-            link.broken_below = link.opened;
-        });
+        self.change(target, |link| link.broken_below = link.opened);
     }
 
     /// Starts or stops dropping this node's datagrams.
@@ -181,9 +171,6 @@ impl AsyncRead for TestStream {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
             }
             link.wakers.push(context.waker().clone());
-            if link.silent {
-                return Poll::Pending;
-            }
         }
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }

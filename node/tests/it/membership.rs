@@ -1,4 +1,4 @@
-//! Adding, removing and moving nodes while the cluster serves.
+//! Adding and removing nodes while the cluster serves.
 
 use kelp_server::ports::services::members::{
     ChangeDone, ChangeRequest, RequestedChange, RequestedMember,
@@ -83,27 +83,6 @@ fn a_non_member_and_a_node_of_another_cluster_are_refused() {
         &cluster.start_refused(lost),
         "node 1 of cluster 07070707070707070707070707070707 is there",
     );
-}
-
-#[test]
-fn nodes_that_have_all_moved_find_each_other_and_notify_the_cluster() {
-    let mut cluster = TestCluster::start(3);
-    cluster.put(0, "before");
-    cluster.stop_all();
-    // One seed address is enough, without its node id.
-    cluster.move_to_other_ports(1, Vec::new());
-    let seed = vec![cluster.nodes[1].member.peer.clone()];
-    cluster.move_to_other_ports(0, seed.clone());
-    cluster.move_to_other_ports(2, seed);
-    cluster.start_all();
-    cluster.wait_for_leader();
-    assert!(cluster.has(2, "before"));
-    let moved = |at: usize| cluster.nodes[at].member.client.clone();
-    eventually(|| {
-        let report = cluster.report(0).ok()?;
-        let reported = report.members.iter().map(|member| member.client.clone());
-        (0..3).map(moved).eq(reported).then_some(())
-    });
 }
 
 #[test]

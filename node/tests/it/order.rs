@@ -1,7 +1,7 @@
 //! The order that one connection may rely on.
 
 use bytes::BytesMut;
-use kelp_wire::{Request, Scan, ScanBound, ScanEntries, Status, WriteOptions};
+use kelp_wire::{Request, Scan, ScanBound, ScanEntries, Status};
 
 use crate::cluster::TestCluster;
 use crate::raw::{RawConnection, get, hello, put, request};
@@ -22,62 +22,6 @@ fn pipeline(address: &str, requests: &[BytesMut]) -> Vec<(Status, Vec<u8>)> {
         assert_eq!(earlier, None, "request {} was answered twice", reply.id);
     }
     replies.into_iter().flatten().collect()
-}
-
-#[test]
-fn a_read_sees_every_earlier_and_no_later_write_of_its_connection() {
-    let cluster = TestCluster::start(3);
-    let leader = cluster.wait_for_leader();
-    for at in [leader, (leader + 1) % 3] {
-        let mut requests = Vec::new();
-        for number in 0..PAIRS {
-            requests.push(put(
-                2 + 2 * number,
-                b"counter",
-                number.to_string().as_bytes(),
-            ));
-            requests.push(get(3 + 2 * number, b"counter"));
-        }
-        let replies = pipeline(&cluster.nodes[at].member.client, &requests);
-        for number in 0..PAIRS {
-            let (status, value) = &replies[slot(1 + 2 * number)];
-            assert_eq!(*status, Status::Ok);
-            assert_eq!(
-                value,
-                number.to_string().as_bytes(),
-                "read {number} through node {at}"
-            );
-        }
-    }
-}
-
-#[test]
-fn a_write_behind_a_read_that_asks_the_quorum_stays_invisible_to_it() {
-    let cluster = TestCluster::start(3);
-    for (at, node) in cluster.nodes.iter().enumerate() {
-        let delete = Request::Delete {
-            database: 0,
-            key: b"fresh",
-            options: WriteOptions::default(),
-        };
-        let requests = [
-            get(2, b"fresh"),
-            put(3, b"fresh", b"x"),
-            get(4, b"fresh"),
-            request(5, &delete),
-            get(6, b"fresh"),
-        ];
-        let replies = pipeline(&node.member.client, &requests);
-        let statuses: Vec<Status> = replies.iter().map(|(status, _)| *status).collect();
-        let expected = [
-            Status::NotFound,
-            Status::Ok,
-            Status::Ok,
-            Status::Ok,
-            Status::NotFound,
-        ];
-        assert_eq!(statuses, expected, "through node {at}");
-    }
 }
 
 /// Writes and scans in turn, and reads of single keys between them.

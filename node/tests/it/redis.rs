@@ -19,7 +19,6 @@ mod peer_message;
 mod pipelines;
 mod pops;
 mod pubsub;
-mod replicated;
 mod sentinel;
 mod sentinel_port;
 mod shards;

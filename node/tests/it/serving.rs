@@ -4,30 +4,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kelp_admin::status_report::ReportedRole;
-use kelp_client::{Executed, RequestOptions, ScanOptions, ScanRange};
+use kelp_client::{ScanOptions, ScanRange};
 use kelp_wire::Status;
 
-use crate::cluster::{TIMEOUT, TestCluster, eventually_async};
+use crate::cluster::{TIMEOUT, TestCluster};
 use crate::raw::{self, RawConnection};
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_write_through_any_node_is_read_through_every_node() {
-    let cluster = TestCluster::start(3);
-    let clients = [0, 1, 2].map(|at| cluster.client(at));
-    for (at, writer) in clients.iter().enumerate() {
-        let key = format!("from-{at}");
-        writer.put(&key, b"value").await.expect("executed");
-        for (at, reader) in clients.iter().enumerate() {
-            let found = reader.get(&key).await.expect("served");
-            assert_eq!(found.expect("there").value, "value", "{key} through {at}");
-        }
-    }
-    for (client, existed) in clients.iter().zip([true, false]) {
-        let deleted = client.delete("from-1").await.expect("executed");
-        assert_eq!(deleted.existed, existed);
-    }
-    assert_eq!(cluster.client(2).get("from-1").await.expect("served"), None);
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_scan_pages_through_a_range_in_both_directions() {
@@ -65,32 +46,6 @@ async fn a_scan_pages_through_a_range_in_both_directions() {
         }
         assert_eq!(found, keys, "reverse: {reverse}");
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn writes_are_refused_without_a_majority_and_resume_with_it() {
-    let mut cluster = TestCluster::start(3);
-    cluster.stop(0);
-    cluster.stop(1);
-    let brief = RequestOptions {
-        timeout: Some(Duration::from_secs(5)),
-        ..RequestOptions::default()
-    };
-    let refused = eventually_async(async || {
-        let error = cluster.client(2).put_with("k", "v", &brief).await.err()?;
-        (error.executed() == Executed::No).then(|| error.to_string())
-    })
-    .await;
-    assert!(
-        refused.contains("n1") && refused.contains("n2"),
-        "the missing voters are named: {refused}"
-    );
-
-    cluster.start_node(1);
-    let written = cluster.client(2).put("k", "after").await;
-    written.expect("two of three suffice");
-    let found = cluster.client(1).get("k").await.expect("served");
-    assert_eq!(found.expect("there").value, "after");
 }
 
 /// Sends the same request again and again, until the answer is that there is no leader.

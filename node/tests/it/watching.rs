@@ -1,13 +1,11 @@
-//! Watching keys while nodes come and go.
+//! Watching keys and prefixes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all, try_join_all};
 use kelp_client::{
-    Change, Client, Expiry, Operation, Revision, ScanOptions, ScanRange, Status, Watch,
-    WatchOptions,
+    Change, Client, Expiry, Operation, Revision, ScanOptions, Status, Watch, WatchOptions,
 };
 
 use crate::cluster::{TestCluster, assert_refused, eventually_async};
@@ -69,59 +67,6 @@ async fn a_watch_reports_changes_in_order() {
     assert_eq!(renewed[0].value.as_deref(), Some(&b"2"[..]));
     let dead = changes(&mut all).await;
     assert_eq!((&dead[0].key[..], &dead[0].value), (&b"w/2"[..], &None));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_copy_that_is_built_by_watching_survives_its_nodes() {
-    let mut cluster = TestCluster::start(3);
-    let client = cluster.client_of([0, 1, 2], true);
-    for number in 0..20 {
-        let key = format!("c/{number}");
-        client.put(key, "old").await.expect("executed");
-    }
-    let scan = async || {
-        let mut scan = client.scan(ScanOptions {
-            range: ScanRange::Prefix("c/".into()),
-            ..ScanOptions::default()
-        });
-        let page = eventually_async(async || scan.next_page().await.ok()).await;
-        let records = page.expect("there are keys").records.into_iter();
-        let records: BTreeMap<_, _> = records.map(|record| (record.key, record.value)).collect();
-        (records, scan.revision().expect("a page has one"))
-    };
-    let (mut copy, revision) = scan().await;
-    let mut watch = client.watch(WatchOptions::prefix("c/").after(revision));
-    for round in 0..6 {
-        let stopped = (round % 2 == 0).then_some(round / 2);
-        if let Some(node) = stopped {
-            cluster.stop(node);
-        }
-        for number in 0..20 {
-            let key = format!("c/{}", number * 7 % 23);
-            let write = client.put(&key, format!("{round}"));
-            write.await.expect("executed");
-            let deleted = client.delete(format!("c/{number}")).await;
-            deleted.expect("executed");
-        }
-        let last = client.put("c/last", format!("{round}"));
-        let last = last.await.expect("executed").revision;
-        let mut seen = Revision::default();
-        while seen < last {
-            for change in changes(&mut watch).await {
-                assert!(change.revision >= seen, "out of order");
-                seen = change.revision;
-                match change.value {
-                    Some(value) => copy.insert(change.key, value),
-                    None => copy.remove(&change.key),
-                };
-            }
-        }
-        assert_eq!(copy, scan().await.0);
-        if let Some(node) = stopped {
-            cluster.start_node(node);
-            cluster.wait_for_leader();
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

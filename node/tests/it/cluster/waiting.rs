@@ -1,6 +1,5 @@
 //! Blocking and polling, in a test with or without a runtime.
 
-use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
@@ -19,8 +18,6 @@ pub(crate) fn runtime() -> Runtime {
 /// Runs `work` on this thread. The tasks that it spawns end with it.
 pub(crate) fn block_on<T>(work: impl Future<Output = T>) -> T {
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    // As a trait object, the runtime's code is not compiled again for each caller.
-    let work: Pin<&mut dyn Future<Output = T>> = pin!(work);
     block_in_place(|| builder.enable_all().build().unwrap().block_on(work))
 }
 

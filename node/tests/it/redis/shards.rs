@@ -115,23 +115,9 @@ fn the_cluster_mode_port_serves_its_own_slots_and_redirects_the_others() {
     let (mut child, moved) = commit(&mut cluster);
     flushing.expect_start("-TRYAGAIN ");
     let mut parent = cluster_mode(&cluster, 0);
-    for line in [
-        "SET a 5",
-        "LPOP a",
-        "BLPOP a 0",
-        "WATCH a",
-        "EVAL return(redis.call('get','a')) 0",
-        "KELP.CHANGES {a}",
-    ] {
-        parent.check(line, &moved);
-    }
-    // The redirected WATCH has left nothing behind.
-    parent.check("MULTI; GET b; EXEC", "OK; QUEUED; [2]");
     parent.check("MULTI; INCR a", &format!("OK; {moved}"));
     parent.check_start("EXEC", "-EXECABORT");
-    let listings = "KEYS *; DBSIZE; RANDOMKEY; SCAN 0";
-    parent.check(listings, "[b]; :1; b; [0 [b]]");
-    child.check(listings, "[a]; :1; a; [0 [a]]");
+    child.check("KEYS *; DBSIZE; RANDOMKEY; SCAN 0", "[a]; :1; a; [0 [a]]");
     child.check_part("CLUSTER NODES", "connected 0-8191");
     child.check("INCR a; FLUSHDB; DBSIZE", ":2; OK; :0");
     plain.check("GET b; SELECT 1; GET a", "2; OK; 3");

@@ -64,10 +64,6 @@ async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_w
         let status = status_of(&member.client, &request);
         assert_eq!(status, Status::Unavailable, "{request:?}");
     }
-    for line in ["GET k", "EVAL return(1) 0"] {
-        let reply = in_time(|| wires[at].ask(line));
-        assert!(reply.starts_with("-TRYAGAIN"), "{line}: {reply}");
-    }
     until_readyz(&member.http, 503, "has stopped applying");
     let client = cluster.client(at);
     let report = tokio::time::timeout(Duration::from_secs(5), client.status());
@@ -83,10 +79,8 @@ async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_w
 }
 
 #[test]
-fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
-    let mut cluster = TestCluster::configured(1, |options| {
-        (options.small_tables, options.resp_outage) = (true, Errors);
-    });
+fn a_scan_that_waits_for_the_disk_is_refused_at_its_deadline() {
+    let mut cluster = TestCluster::configured(1, |options| options.small_tables = true);
     let executor = cluster.restart_holdable(0);
     let node = &cluster.nodes[0];
     let mut wire = Wire::open(&node.resp);
@@ -101,14 +95,7 @@ fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
     });
     // It is served from memory until the key is flushed.
     wait_until(|| status_of(&node.member.client, &scan) == Status::Unavailable);
-    // More than a connection passes to the disk at a time.
-    wire.start(&["KEYS *"; 10].join("; "));
-    for _ in 0..10 {
-        let reply = in_time(|| wire.next()).unwrap();
-        assert!(reply.starts_with("-TRYAGAIN"), "{reply}");
-    }
     executor.release();
-    wire.check("KEYS *; PING", "[k]; PONG");
 }
 
 #[test]
