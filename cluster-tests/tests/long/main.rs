@@ -17,6 +17,7 @@ mod moves;
 mod operators;
 mod quarantine;
 mod shards;
+mod signals;
 mod users;
 mod verify;
 mod way_back;

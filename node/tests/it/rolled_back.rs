@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::cluster::{TestCluster, assert_has};
+use crate::cluster::{TestCluster, assert_has, wait_until};
 
 /// The file that detects a copied directory; a volume rollback preserves it.
 const ORIGIN: &str = "ORIGIN";
@@ -37,8 +37,46 @@ fn roll_back(directory: &Path, snapshot: &TempDir) {
     copy_files(snapshot.path(), directory);
 }
 
+/// The highest boot of node `of` that node `at` has recorded; see docs/formats/peers.md.
+fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64> {
+    let file = fs::read(cluster.nodes[at].directory.join("PEERS")).ok()?;
+    let node = cluster.nodes[of].id.get().to_le_bytes();
+    let slots = file.as_chunks::<4_096>().0.iter();
+    let nodes = slots.flat_map(|slot| slot[32..4_092].as_chunks::<35>().0);
+    nodes
+        .filter(|known| known[..2] == node)
+        .filter_map(|known| Some(u64::from_le_bytes(known[2..10].try_into().ok()?)))
+        .max()
+}
+
 fn term(cluster: &TestCluster, at: usize) -> u64 {
     cluster.report(at).expect("served").term
+}
+
+#[test]
+fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
+    let mut cluster = TestCluster::start(3);
+    cluster.put(0, "before");
+    cluster.stop(2);
+    let directory = cluster.nodes[2].directory.clone();
+    let snapshot = snapshot(&directory);
+    let starts = remembered_starts(&cluster, 1, 2);
+    cluster.start_node(2);
+    cluster.wait_for_leader();
+    // A busy peer may record the new boot with some delay.
+    wait_until(|| remembered_starts(&cluster, 1, 2) > starts);
+    // Only the first and the last node have it.
+    cluster.kill(1);
+    cluster.put(0, "acknowledged");
+    cluster.stop(2);
+    roll_back(&directory, &snapshot);
+    cluster.kill(0);
+
+    cluster.start_node(1);
+    assert_has(&cluster.start_refused(2), "went back to an earlier state");
+    cluster.start_node(0);
+    cluster.wait_for_leader();
+    assert!(cluster.has(1, "acknowledged"));
 }
 
 #[test]

@@ -10,9 +10,6 @@ fn a_certificate_of_a_day_is_no_warning_but_a_renewal_that_loses_a_name_is() {
     let host = Host::new();
     host.certify("ca", "--days 1 --host db.example --host 10.0.0.1");
     let (mut node, mut log) = host.start("--dir data --certs ca1", &[]);
-    // Other servers take these for commands. They must not end the node.
-    node.signal(Signal::USR1);
-    node.signal(Signal::USR2);
     host.run("put key value");
     let status = host.run("status");
     assert!(!status.contains("certificate"), "{status}");
