@@ -44,6 +44,7 @@ mod relay;
 mod replies;
 mod run;
 mod samples;
+mod scheduler;
 mod session;
 mod shard;
 mod shard_health;

@@ -23,11 +23,13 @@ use super::node::NodeCall;
 use super::node::clients::{Addresses, Client, Interrupt};
 use super::node::cluster::division::slots_of_request;
 use super::node::sentinel::check_rights;
+use super::pass::Pass;
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
 use super::pops::PutBacks;
 use super::relay::preamble::Numbers;
 use super::replies::Replies;
+use super::run::node::rdb::SyncOptions;
 use super::state::{SentScripts, Transaction};
 use crate::observe::RequestKind;
 use crate::ports::connections::SMALL_REQUEST_BYTES;
@@ -65,6 +67,7 @@ pub(super) struct Connection {
     pub(super) recipient: Recipient,
     pub(super) transaction: Transaction,
     pub(super) scripts: SentScripts,
+    pub(super) sync_options: SyncOptions,
     /// Set by its first pop in another shard.
     pub(super) relayed_pops: Option<PutBacks>,
     /// On the cluster-mode port, the slot of this shard for which it has got MOVED.
@@ -115,6 +118,7 @@ impl Connection {
             recipient: Recipient::new(&context, &client, mode.kind == ServerKind::Sentinel),
             transaction: Transaction::default(),
             scripts: SentScripts::default(),
+            sync_options: SyncOptions::default(),
             relayed_pops: None,
             redirected_slot: None,
             blocked: None,
@@ -228,6 +232,11 @@ impl Connection {
         }
     }
 
+    /// What a task needs of it.
+    pub(super) fn handles(&self) -> (Arc<RedisContext>, Arc<Client>) {
+        (Arc::clone(&self.context), Arc::clone(&self.client))
+    }
+
     pub(super) fn origin(&self) -> Origin {
         Origin {
             credential: self.login.gate.actor().credential,
@@ -318,6 +327,26 @@ impl Connection {
         {
             self.interrupt(Some(error));
         }
+    }
+
+    /// What a Redis that cannot serve says on this port, in place of a failure without effect.
+    pub(super) fn stalled(&self, failure: Failure) -> Failure {
+        if self.is_cluster() {
+            failure.into_cluster_down()
+        } else {
+            failure.into_loading()
+        }
+    }
+
+    /// Updates what CLIENT LIST shows.
+    #[inline]
+    pub(super) fn update_details(&self, pass: &mut Pass) {
+        let last_command = pass.last_command.take();
+        let last_command = last_command.map(|command| (command.name, pass.now(&self.context)));
+        let mut details = self.client.details();
+        details.last_command = last_command.or(details.last_command);
+        (details.database, details.version) = (self.database, self.version);
+        (details.queued, details.watched) = self.transaction.counts();
     }
 
     /// Updates the user that CLIENT LIST shows.

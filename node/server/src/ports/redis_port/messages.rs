@@ -11,14 +11,12 @@ use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
 use super::connection::Connection;
-use super::mark::Mark;
 use super::node::clients::Delivery;
 use super::node::cluster::division::notified_slots;
-use super::read::Read;
+use super::pass::Pass;
 use super::replies::Replies;
-use super::run::parts::Parts;
+use super::scheduler::{CommandLane, CommandOrder};
 use crate::ports::connections::SMALL_REPLY_BYTES;
-use crate::ports::connections::lane::Lane;
 
 /// A client that stays this far behind for this long is closed, as in Redis.
 const BEHIND_BYTES: usize = 8 << 20;
@@ -37,40 +35,43 @@ pub(super) struct Messages {
 }
 
 impl Messages {
-    pub(super) fn send(&mut self, parts: &mut Parts) {
-        if !self.are_waiting {
-            return;
-        }
+    #[inline]
+    pub(super) fn may_send(
+        &self,
+        connection: &Connection,
+        lane: &CommandLane,
+        order: &CommandOrder,
+        replies: &Replies,
+    ) -> bool {
         // In a slot behind a command that then blocks, a message would wait until that ends.
-        let may_block = parts.order.may_block(&parts.replies.slots);
-        let is_blocked = parts.connection.blocked.is_some();
-        if ((parts.order.is_exclusive() || may_block) && !is_blocked)
-            || self.holds_invalidations(&parts.connection, &parts.lane)
-        {
-            return;
+        let may_block = || order.is_exclusive() || order.may_block(&replies.slots);
+        self.are_waiting
+            && (connection.blocked.is_some() || !may_block())
+            && !self.holds_invalidations(connection, lane)
+    }
+
+    pub(super) fn send(
+        &mut self,
+        connection: &mut Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
+    ) {
+        let is_blocked = connection.blocked.is_some();
+        while self.are_waiting && replies.memory.may_serve() && may_copy_next(connection, replies) {
+            self.are_waiting = send_next(connection, replies, is_blocked);
         }
-        while self.are_waiting
-            && parts.replies.memory.may_serve()
-            && may_copy_next(&parts.connection, &parts.replies)
-        {
-            self.are_waiting = send_next(&mut parts.connection, &mut parts.replies, is_blocked);
-        }
-        if parts.connection.client.inbox_bytes() < BEHIND_BYTES {
+        if connection.client.inbox_bytes() < BEHIND_BYTES {
             self.behind_since = None;
             return;
         }
-        let now = parts.now();
+        let now = pass.now(&connection.context);
         if now > *self.behind_since.get_or_insert(now) + BEHIND_TIME_MAX {
-            parts.connection.client.kill_as_slow();
+            connection.client.kill_as_slow();
         }
     }
 
     /// With NOLOOP, invalidations wait until the revisions of the connection's writes are known.
-    pub(super) fn holds_invalidations(
-        &self,
-        connection: &Connection,
-        lane: &Lane<Mark, Read>,
-    ) -> bool {
+    pub(super) fn holds_invalidations(&self, connection: &Connection, lane: &CommandLane) -> bool {
         self.are_waiting && lane.is_writing() && connection.recipient.tracking.is_no_loop()
     }
 }

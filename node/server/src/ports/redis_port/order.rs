@@ -141,6 +141,12 @@ impl<S> Order<S> {
         true
     }
 
+    /// Takes a turn that starts at once, and only holds back later commands.
+    pub(super) fn take_turn(&mut self, slot: u64, turn: Turn, slots: &ReplyOrder) {
+        let starts = self.enter(slot, turn, slots, false);
+        assert!(starts, "{turn:?} needs a step");
+    }
+
     /// Keeps `step` for [`Order::next_due`].
     pub(super) fn wait(&mut self, slot: u64, turn: Turn, step: S) {
         let at = self.waiting.partition_point(|(other, ..)| *other < slot);

@@ -12,15 +12,19 @@ use kelp_state::StateView;
 use super::RedisContext;
 use super::plan::facts::{NodeFacts, Pause};
 use super::replies::recorder::is_observed;
+use super::timeouts::DEADLINE;
 use crate::ports::shard::OwnSlots;
 
 /// The shortest input with enough commands for a prefetch: `GET k` has 20 bytes.
 const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
 
+/// The work after which other connections get a turn: a millisecond or two.
+pub(super) const TURN_WORK_MAX: u64 = 512 << 10;
+
 #[derive(Default)]
 pub(super) struct Pass {
     now: Option<Monotonic>,
-    view: Option<StateView>,
+    pub(super) view: Option<StateView>,
     /// The bytes after the last parsed command that `view` may serve.
     served_bytes: usize,
     /// The bytes that had arrived behind the last parsed command.
@@ -33,7 +37,12 @@ pub(super) struct Pass {
     /// Whether those are of this pass, and nothing that it has run can have changed them.
     has_facts: bool,
     pub(super) last_command: Option<&'static Command>,
+    pub(super) time_slice: TimeSlice,
 }
+
+/// The work since the connection's task last let others run.
+#[derive(Default)]
+pub(super) struct TimeSlice(u64);
 
 /// The input that had arrived behind a command when it was parsed.
 #[derive(Clone, Copy)]
@@ -103,8 +112,9 @@ impl Pass {
             .get_or_insert_with(|| context.port.clock.monotonic())
     }
 
-    pub(super) fn view(&self) -> Option<&StateView> {
-        self.view.as_ref()
+    /// The deadline of the writes of this pass.
+    pub(super) fn write_deadline(&mut self, context: &RedisContext) -> Monotonic {
+        self.now(context) + context.outage.time_max(DEADLINE)
     }
 
     /// Takes the view of the only voter, if the node is that. Returns whether the pass has one, on
@@ -154,6 +164,16 @@ impl Pass {
     }
 }
 
+impl TimeSlice {
+    pub(super) fn add(&mut self, work: u64) {
+        self.0 += work;
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        self.0 >= TURN_WORK_MAX
+    }
+}
+
 #[inline(never)]
 fn read_facts(context: &RedisContext, facts: &mut NodeFacts) {
     let (raft, registry) = (&context.replica().raft, context.registry());
@@ -199,10 +219,10 @@ mod tests {
         pass.begin_command(30, 100);
         pass.share_view(view, pass.arrived());
         pass.begin_command(40, 500);
-        assert!(pass.view().is_some());
+        assert!(pass.view.is_some());
         pass.begin_command(31, 460);
-        assert!(pass.view().is_none());
+        assert!(pass.view.is_none());
         pass.begin_command(10, 429);
-        assert!(pass.view().is_none());
+        assert!(pass.view.is_none());
     }
 }

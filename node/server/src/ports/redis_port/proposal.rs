@@ -14,7 +14,7 @@ use std::time::Duration;
 use kelp_raft::ReadError;
 use kelp_seams::Monotonic;
 use kelp_state::shard::SharedTable;
-use kelp_state::{Command, CommandReply, LogIndex, ReplyStatus, is_digest};
+use kelp_state::{Command, LogIndex, ReplyStatus, is_digest};
 
 use super::RedisContext;
 use super::answer::{apply_failure, outcome_failure};
@@ -101,23 +101,17 @@ impl RedisContext {
             let (outcome, now) = (outcome.await, replica.clock.monotonic());
             let has_time =
                 || now + RETRY_PAUSE < since + time_max || keeps_waiting(self, since, now);
-            match outcome {
-                WriteOutcome::NotExecuted(WriteRefusal::Overloaded)
-                | WriteOutcome::Done {
-                    reply:
-                        CommandReply {
-                            status: ReplyStatus::TryAgain,
-                            ..
-                        },
-                    ..
-                } if has_time() => tokio::time::sleep(RETRY_PAUSE).await,
+            let pause = match outcome {
+                WriteOutcome::NotExecuted(WriteRefusal::Overloaded) if has_time() => RETRY_PAUSE,
                 WriteOutcome::NotExecuted(WriteRefusal::NoLeader)
                     if !is_leaderless(self) && keeps_waiting(self, since, now) =>
                 {
-                    tokio::time::sleep(CHECK_INTERVAL).await;
+                    CHECK_INTERVAL
                 }
-                outcome => return Ok(outcome),
-            }
+                _ if is_deferred(&outcome) && has_time() => RETRY_PAUSE,
+                _ => return Ok(outcome),
+            };
+            tokio::time::sleep(pause).await;
         }
     }
 
@@ -214,4 +208,9 @@ impl RedisContext {
             None => outcome.await,
         }
     }
+}
+
+/// Whether apply has left a request out because its entry was full, so that it may be sent again.
+pub(super) fn is_deferred(outcome: &WriteOutcome) -> bool {
+    matches!(outcome, WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::TryAgain)
 }

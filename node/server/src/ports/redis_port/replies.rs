@@ -62,6 +62,19 @@ impl Replies {
         bytes <= SMALL_REPLY_BYTES || bytes <= self.memory.reply_bytes_free()
     }
 
+    /// Whether the reply in `slot` may be produced now. The one that all others wait for needs no memory.
+    #[inline]
+    pub(super) fn may_serve(&self, slot: u64) -> bool {
+        self.memory.may_serve()
+            || (slot == self.slots.next_reply() && self.memory.output.is_empty())
+    }
+
+    /// Whether all commands are answered, and their replies sent.
+    #[inline]
+    pub(super) fn is_drained(&self) -> bool {
+        self.slots.len() == 0 && self.memory.output.is_empty()
+    }
+
     /// Accounts for a command that has its reply, or will get none.
     pub(super) fn finished(
         &mut self,

@@ -1,265 +1,129 @@
-//! The ways of running a command, by its [`Place`].
+//! The runners: the ways of running a command, by its [`Place`](super::plan::Place).
 //!
-//! A runner has its own state, and gets the [`Parts`] that all share. Blocking commands
-//! also get the [`Log`]. Otherwise a runner passes a command on with [`Parts::hand_to`].
+//! A runner has its own state, borrows what it uses, and returns what happens [`Next`] to the
+//! command. The [`Scheduler`] calls the runners and acts on that (docs/adr/0105).
 
 pub(super) mod blocking;
 pub(super) mod incoming;
 pub(super) mod log;
 pub(super) mod node;
-pub(super) mod parts;
 pub(super) mod pops;
 pub(super) mod relay;
-mod script_calls;
-mod staged;
-mod task;
-mod transaction;
+pub(super) mod script_calls;
+pub(super) mod staged;
+pub(super) mod task;
+pub(super) mod transaction;
 pub(super) mod view;
 
-use kelp_redis::route::{NodeCommand, TransactionCommand};
-use kelp_state::ReplyStatus;
+use std::sync::Arc;
 
-use super::RedisContext;
-use super::answer::lane_failure;
-use super::mark::Wait;
-use super::plan::{Place, Plan};
-use crate::observe::RequestKind;
-use crate::ports::connections::lane::RequestOutcome;
+use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+use kelp_redis::Reply;
+
+use super::connection::Connection;
+use super::execute::{Call, Executed};
+use super::mark::Mark;
+use super::order::Turn;
+use super::read::Read;
+use super::scheduler::Scheduler;
+use super::state::is_plain_read;
+use crate::ports::failure::{Failure, Result};
 use crate::replica::proposer::outbox::WriteOutcome;
 
-use blocking::Blocking;
-use incoming::Incoming;
-use log::Log;
-use node::NodeCommands;
-use parts::Parts;
-use relay::Relay;
-use script_calls::Observers;
-use staged::Staged;
-use view::View;
-
-pub(super) struct Runners {
-    pub(super) view: View,
-    pub(super) log: Log,
-    pub(super) blocking: Blocking,
-    staged: Staged,
-    pub(super) relay: Relay,
-    pub(super) node: NodeCommands,
+/// What happens next to a command.
+#[must_use]
+pub(super) enum Next {
+    /// Nothing yet: the lane, a batch or a task has it.
+    Pending,
+    Reply(Reply),
+    /// Without memory for this reply, the client only learns that the command was executed.
+    Encoded(BytesMut),
+    /// Like `Encoded`, without an allocation for a short reply.
+    Shared(Bytes),
+    /// The command has changed nothing, so it is refused if there is no memory for this reply.
+    EncodedRead(BytesMut),
+    /// The memory for this reply was reserved.
+    Reserved(BytesMut),
+    /// The result of work outside the lane.
+    Executed(Executed),
+    /// The outcome of a request that has no reply from apply.
+    NoReply(WriteOutcome),
+    /// Its reply is in the output already, or it gets none.
+    Finish,
+    /// It was not executed.
+    Refuse(Failure),
+    /// Like `Refuse`, and an open transaction is refused with it.
+    Reject(Failure),
+    /// It has started, and failed.
+    Fail(Failure),
+    /// It waits in the lane for a view.
+    Read(Read),
+    /// It goes to the log, pipelined with the connection's other commands.
+    Propose(Arc<Call>),
+    /// This work runs beside other commands.
+    Spawn(BoxFuture<'static, Self>),
+    /// See [`Next::in_turn`].
+    InTurn(Turn, Continuation),
+    /// See [`Next::then`].
+    Then(Continuation),
 }
 
-/// A runner that continues commands.
-pub(super) trait Runner {
-    fn of(runners: &mut Runners) -> &mut Self;
-}
+/// The rest of a command's work. It borrows nothing, so it gets the state when it runs.
+pub(super) type Continuation = Box<dyn FnOnce(&mut Scheduler, &mut Mark) -> Next + Send>;
 
-impl Runners {
-    pub(super) fn new(context: &RedisContext) -> Self {
-        Self {
-            view: View::new(context),
-            log: Log::default(),
-            blocking: Blocking::default(),
-            staged: Staged::default(),
-            relay: Relay::default(),
-            node: NodeCommands::default(),
-        }
+impl Next {
+    pub(super) fn reply(result: Result<Reply>) -> Self {
+        result.map_or_else(Self::Fail, Self::Reply)
     }
 
-    /// Starts a command at its place. The first two need no copy of its arguments.
-    #[inline]
-    pub(super) fn start(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
-        self.staged.note(
-            incoming.command,
-            incoming.bytes,
-            matches!(plan.place, Place::Queued),
-        );
-        match plan.place {
-            Place::View(reading) => self.view.start(parts, reading, incoming),
-            Place::Log(form) => self.log.start(parts, form, incoming),
-            _ => self.start_copied(parts, plan, incoming),
-        }
+    pub(super) fn encoded(result: Result<BytesMut>) -> Self {
+        result.map_or_else(Self::Fail, Self::Encoded)
     }
 
-    /// Runs the steps that were handed over, and those whose turn has come. Call it after each call
-    /// of a runner, so that no input and no message comes between two steps of a command.
-    #[inline]
-    pub(super) fn settle(&mut self, parts: &mut Parts) {
-        if parts.has_steps() {
-            self.run_steps(parts);
-        }
+    pub(super) fn executed(result: Result<Executed>) -> Self {
+        result.map_or_else(Self::Fail, Self::Executed)
     }
 
-    pub(super) fn finish_tasks(&mut self, parts: &mut Parts) {
-        while let Some(step) = parts.next_finished() {
-            step(self, parts);
-            self.settle(parts);
-        }
+    /// Closes without a reply, once the earlier replies are sent.
+    pub(super) fn close(connection: &Connection) -> Self {
+        connection.client.quit();
+        Self::Finish
     }
 
-    /// Gives each outcome of the lane to the runner of its command.
-    pub(super) fn take_outcomes(&mut self, parts: &mut Parts) {
-        while let Some((mut mark, outcome)) = parts.lane.next_outcome() {
-            if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &outcome {
-                // A false condition reports the revision of another write.
-                if reply.status != ReplyStatus::ConditionFalse {
-                    parts
-                        .connection
-                        .recipient
-                        .tracking
-                        .note_own_write(reply.revision);
-                }
-                parts.replies.pipeline.note_executed(mark.slot);
-                if mark.kind == RequestKind::Wait {
-                    let Some(answered) =
-                        self.blocking.tried(parts, &mut self.log.pops, mark, reply)
-                    else {
-                        self.settle(parts);
-                        continue;
-                    };
-                    mark = answered;
-                }
+    /// Runs `step` on the connection's task, at once.
+    pub(super) fn then(
+        step: impl FnOnce(&mut Scheduler, &mut Mark) -> Self + Send + 'static,
+    ) -> Self {
+        Self::Then(Box::new(step))
+    }
+
+    /// Runs `step` when the turn of its command has come, unless an earlier one has failed by then.
+    pub(super) fn in_turn(
+        turn: Turn,
+        step: impl FnOnce(&mut Scheduler, &mut Mark) -> Self + Send + 'static,
+    ) -> Self {
+        let checked = move |scheduler: &mut Scheduler, mark: &mut Mark| {
+            let pipeline = &scheduler.replies.pipeline;
+            if pipeline.stops(mark.slot, || is_plain_read(mark.command)) {
+                scheduler.refuse_behind_failure(*mark);
+                return Self::Pending;
             }
-            match (outcome, mark.wait) {
-                (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
-                    parts.written(mark, answer, &outcome);
-                }
-                (RequestOutcome::Written(outcome), Wait::Request) => {
-                    self.log.proposed(parts, mark, outcome);
-                }
-                (RequestOutcome::Written(outcome), Wait::Pop) => {
-                    self.log.pops.popped(parts, mark, outcome);
-                }
-                (RequestOutcome::Written(_), Wait::Read) => {
-                    unreachable!("a write waits for its outcome")
-                }
-                (RequestOutcome::Served(result), _) => view::served(parts, mark, result),
-                (RequestOutcome::Refused(refusal), _) => {
-                    let failure = lane_failure(refusal, &parts.context.port);
-                    self.log.pops.remove(mark.slot);
-                    parts.refuse(mark, failure);
-                }
-            }
-            // Now, so that the next reply goes straight to the output.
-            self.settle(parts);
-        }
+            step(scheduler, mark)
+        };
+        Self::InTurn(turn, Box::new(checked))
     }
 
-    /// Continues what has waited for a view, for earlier commands or for the client.
-    #[inline]
-    pub(super) fn advance(&mut self, parts: &mut Parts) {
-        if parts.lane.peek_ready().is_some() {
-            self.view.serve_ready(parts);
-        }
-        // Held writes may have waited for those reads.
-        parts.lane.release();
-        self.settle(parts);
-        self.take_outcomes(parts);
-        while self.blocking.block_next(parts) {
-            self.settle(parts);
-        }
-        // After the outcomes, because a batch waits for their replies.
-        if self.relay.has_work() {
-            self.relay.advance(parts);
-            self.settle(parts);
-        }
-        if self.node.rdb.is_waiting() {
-            self.node.rdb.advance(parts);
-            self.settle(parts);
-        }
+    /// Runs `work` after all earlier commands and before all later ones.
+    pub(super) fn alone(work: impl Future<Output = Self> + Send + 'static) -> Self {
+        Self::alone_boxed(Box::pin(work))
     }
 
-    #[inline]
-    pub(super) fn allocated(&self) -> usize {
-        self.log.allocated() + self.blocking.allocated()
-    }
-
-    #[inline(never)]
-    fn start_copied(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
-        let (command, mark) = (incoming.command, incoming.open(parts));
-        let words = incoming.arguments.take_words();
-        match plan.place {
-            Place::View(_) | Place::Log(_) => unreachable!("it has started"),
-            Place::Immediate => node::answer_at_once(parts, mark, command, words),
-            Place::Script => {
-                let mut call = parts.connection.single_call(words);
-                let observers = Observers::of(&parts.connection, [command].into_iter());
-                match observers.and_then(|own| own.ask(&parts.connection, &mut call)) {
-                    Some(observers) => observers.run(parts, mark, call),
-                    None if parts.context.writing_scripts.contains(&call) => {
-                        self.log.propose(parts, mark, call);
-                    }
-                    None => self.view.run_script(parts, mark, call),
-                }
-            }
-            Place::Blocking => self
-                .blocking
-                .start(parts, &mut self.log, mark, command, words),
-            Place::Staged => self.staged.start(parts, mark, words),
-            Place::Task(work) => task::start(parts, mark, work, command, words),
-            Place::Shard(target) => {
-                if let Some(observers) = Observers::of(&parts.connection, [command].into_iter()) {
-                    observers.note_unknown(&parts.connection);
-                }
-                self.relay.start(parts, mark, command, words, target);
-            }
-            Place::Spread => relay::spread(parts, mark, command, words),
-            Place::Queued => transaction::queue(parts, mark, command, words),
-            Place::Transaction(TransactionCommand::Watch) => {
-                transaction::watch(parts, mark, plan.locality, command, words);
-            }
-            Place::Transaction(control) => transaction::control(parts, mark, control),
-            Place::Publish(topic, turn) => {
-                self.log.note_publish(mark.slot);
-                node::publish(parts, mark, turn, command, topic, &words);
-            }
-            Place::Copies => blocking::count_copies(parts, mark, words),
-            Place::Node(node, turn) => {
-                let start = move |parts: &mut Parts| {
-                    parts.hand_to(move |own: &mut NodeCommands, parts| {
-                        own.start(parts, mark, turn, command, node, words);
-                    });
-                };
-                if matches!(node, NodeCommand::Subscribe(_)) {
-                    node::once_caught_up(parts, mark, turn, start);
-                } else {
-                    parts.in_turn(mark, turn, start);
-                }
-            }
-        }
-    }
-
-    #[inline(never)]
-    fn run_steps(&mut self, parts: &mut Parts) {
-        while let Some(step) = parts.next_step() {
-            step(self, parts);
-        }
-    }
-}
-
-impl Runner for View {
-    fn of(runners: &mut Runners) -> &mut Self {
-        &mut runners.view
-    }
-}
-
-impl Runner for Log {
-    fn of(runners: &mut Runners) -> &mut Self {
-        &mut runners.log
-    }
-}
-
-impl Runner for Staged {
-    fn of(runners: &mut Runners) -> &mut Self {
-        &mut runners.staged
-    }
-}
-
-impl Runner for Relay {
-    fn of(runners: &mut Runners) -> &mut Self {
-        &mut runners.relay
-    }
-}
-
-impl Runner for NodeCommands {
-    fn of(runners: &mut Runners) -> &mut Self {
-        &mut runners.node
+    /// The part of `alone` that is compiled only once.
+    fn alone_boxed(work: BoxFuture<'static, Self>) -> Self {
+        Self::in_turn(Turn::Alone, |scheduler, mark| {
+            scheduler.spawn_alone(mark, work);
+            Self::Pending
+        })
     }
 }

@@ -68,7 +68,7 @@ impl Connection {
     pub(crate) fn client_command(
         &mut self,
         replies: &mut Replies,
-        mark: Mark,
+        mark: &Mark,
         subcommand: ClientCommand,
         arguments: &[Bytes],
     ) -> Result<Reply> {

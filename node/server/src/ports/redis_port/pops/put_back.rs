@@ -23,7 +23,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::apply_failure;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::proposal::{Purpose, is_deferred};
 use crate::ports::redis_port::shard::outcome_at_owner;
 use crate::ports::relay::{Fate, execute_once};
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -203,7 +203,8 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
             return result;
         }
         let outcome = outcome_at_owner(context, call, Purpose::Detached).await?;
-        if !was_not_executed(&outcome) || clock.monotonic() >= end {
+        let may_repeat = is_deferred(&outcome) || matches!(outcome, WriteOutcome::NotExecuted(_));
+        if !may_repeat || clock.monotonic() >= end {
             let executed = context.executed(outcome, Purpose::Detached).await;
             return executed?.into_result();
         }
@@ -235,14 +236,6 @@ async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> 
         .await
         .unwrap_or_else(late)?;
     Some(failure.map_or(Ok(()), Err))
-}
-
-fn was_not_executed(outcome: &WriteOutcome) -> bool {
-    match outcome {
-        WriteOutcome::Done { reply, .. } => reply.status == kelp_state::ReplyStatus::TryAgain,
-        WriteOutcome::NotExecuted(_) => true,
-        WriteOutcome::Executed | WriteOutcome::Unknown => false,
-    }
 }
 
 pub(in crate::ports::redis_port) fn warn_of_loss(error: &Failure) {

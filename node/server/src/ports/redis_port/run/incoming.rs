@@ -2,11 +2,16 @@
 
 use bytes::Bytes;
 use kelp_redis::command::Command;
+use kelp_redis::table::Keys;
 use kelp_wire::RespArguments;
 
-use super::parts::Parts;
+use crate::observe::RequestKind;
+use crate::ports::connections::KeyStart;
 use crate::ports::redis_port::arguments::Arguments;
-use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::connection::Connection;
+use crate::ports::redis_port::mark::{Mark, Wait};
+use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::replies::Replies;
 
 /// The list of this many arguments is as small as the rest of a command's metadata.
 const ARGUMENT_COUNT_FREE: usize = 4;
@@ -40,21 +45,54 @@ impl<'a, 'input> Incoming<'a, 'input> {
 
     /// Gives it a reply slot, unless it has one.
     #[inline]
-    pub(crate) fn open(&self, parts: &mut Parts) -> Mark {
+    pub(crate) fn open(
+        &self,
+        connection: &mut Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
+    ) -> Mark {
+        let (command, sent) = (Some(self.command), self.arguments.sent);
         let mut mark = match &self.mark {
-            None => parts.open(Some(self.command), self.arguments.sent, self.bytes),
-            Some(mark) => Mark {
-                command: Some(self.command),
-                ..*mark
-            },
+            None => open_slot(connection, replies, pass, command, sent, self.bytes),
+            Some(mark) => Mark { command, ..*mark },
         };
         mark.is_major = self.is_major;
         mark
     }
 }
 
-/// `bytes` is the length of the command as it was sent.
-#[inline]
-pub(crate) fn memory_of(arguments: RespArguments<'_>, bytes: usize) -> usize {
-    bytes + arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>()
+/// Opens the reply slot of a command of `bytes`, and counts its memory until it is answered.
+pub(crate) fn open_slot(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    command: Option<&'static Command>,
+    arguments: RespArguments<'_>,
+    bytes: usize,
+) -> Mark {
+    let has_key =
+        command.is_some_and(|command| matches!(command.keys, Keys::OneKey | Keys::Range(1, ..)));
+    let list_bytes = arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>();
+    let mark = Mark {
+        slot: replies.slots.open_command(),
+        command,
+        kind: command.map_or(RequestKind::Other, |command| connection.kind_of(command)),
+        version: connection.version,
+        wait: Wait::Read,
+        started: pass.now(&connection.context),
+        bytes,
+        held_bytes: bytes + list_bytes,
+        key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
+        is_major: false,
+        is_relayed: false,
+    };
+    if let Some(numbers) = &mut connection.numbers {
+        numbers.slot = mark.slot;
+    }
+    pass.last_command = command;
+    replies.memory.in_flight_bytes += mark.held_bytes;
+    if replies.slots.len() == 1 {
+        replies.clock.begin(mark.started);
+    }
+    mark
 }

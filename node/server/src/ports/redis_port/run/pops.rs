@@ -6,24 +6,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Next;
+use super::log::whole_reply;
+use crate::ports::redis_port::scheduler::CommandLane;
 use bytes::Bytes;
-use futures_util::FutureExt;
 use kelp_seams::{ColdCollect, Monotonic};
-use kelp_state::{ReplyStatus, Revision, is_digest};
+use kelp_state::Revision;
 
-use super::parts::Parts;
-use crate::ports::connections::lane::Lane;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::pops::{
     Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated, journaled,
 };
-use crate::ports::redis_port::proposal::Purpose;
-use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::proposal::{Purpose, is_deferred};
 use crate::ports::redis_port::replies::Replies;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -51,33 +49,37 @@ impl Pops {
     }
 
     /// Takes the outcome of a pop in the lane.
-    pub(crate) fn popped(&mut self, parts: &mut Parts, mark: Mark, outcome: WriteOutcome) {
+    pub(crate) fn popped(
+        &mut self,
+        connection: &Connection,
+        replies: &mut Replies,
+        mark: &Mark,
+        outcome: WriteOutcome,
+    ) -> Next {
         let pop = self.waiting.remove(mark.slot);
         let pop = pop.expect("a pop waits until its only outcome");
-        match &outcome {
-            WriteOutcome::Done { reply, .. }
-                if reply.status == ReplyStatus::Ok && !is_digest(reply) =>
-            {
-                let journaled = journaled(&parts.context, reply);
-                return deliver(parts, mark, pop, reply.value.clone(), journaled);
-            }
-            WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
-            WriteOutcome::Done { .. } if parts.replies.slots.is_last(mark.slot) => {
-                return pop_alone(parts, mark, pop.into_call());
-            }
-            _ => return parts.written(mark, Answer::Number, &outcome),
+        if let Some(reply) = whole_reply(&outcome) {
+            let journaled = journaled(&connection.context, reply);
+            return deliver(replies, mark, pop, reply.value.clone(), journaled);
         }
-        let (context, client) = (
-            Arc::clone(&parts.context),
-            Arc::clone(&parts.connection.client),
-        );
-        let work = async move {
-            let executed = context.executed(outcome, Purpose::Pop(&client)).await;
-            guarded(context, pop.into_call(), executed)
-        };
-        parts.spawn(work.boxed(), move |parts, result| {
-            finish_pop(parts, mark, result);
-        });
+        let (context, client) = connection.handles();
+        match &outcome {
+            WriteOutcome::Done { .. } if !is_deferred(&outcome) => {
+                Next::Spawn(Box::pin(async move {
+                    let executed = context.executed(outcome, Purpose::Pop(&client)).await;
+                    finish_pop(context, pop.into_call(), executed)
+                }))
+            }
+            // Outside the lane, it can be sent again.
+            WriteOutcome::Done { .. } if replies.slots.is_last(mark.slot) => {
+                Next::alone(async move {
+                    let call = pop.into_call();
+                    let executed = context.propose(&call, Purpose::Pop(&client)).await;
+                    finish_pop(context, call, executed)
+                })
+            }
+            _ => Next::NoReply(outcome),
+        }
     }
 
     /// Closes a connection whose pop has waited too long for a leader, or for a client that is gone.
@@ -124,7 +126,7 @@ impl Pops {
     pub(crate) fn abandon(
         &mut self,
         connection: &mut Connection,
-        lane: &mut Lane<Mark, Read>,
+        lane: &mut CommandLane,
         replies: &mut Replies,
     ) {
         connection.client.leave();
@@ -147,66 +149,49 @@ impl Pops {
 }
 
 /// Whether it is a pop whose client wants the reply.
-pub(crate) fn is_pop(replies: &Replies, mark: Mark) -> bool {
+pub(crate) fn is_pop(replies: &Replies, mark: &Mark) -> bool {
     mark.command.is_some_and(|command| command.pop().is_some())
         && !replies.slots.is_silent(mark.slot)
 }
 
 /// Replies, and keeps the elements of a pop until the reply is written.
 pub(crate) fn deliver(
-    parts: &mut Parts,
-    mark: Mark,
+    replies: &mut Replies,
+    mark: &Mark,
     pop: impl Into<SentPop>,
     reply: Bytes,
     journaled: Option<Revision>,
-) {
-    if is_pop(&parts.replies, mark)
+) -> Next {
+    if is_pop(replies, mark)
         && let Some(popped) = Popped::of(pop, &reply, journaled)
     {
-        parts
-            .replies
-            .slots
-            .undelivered_mut()
-            .insert(mark.slot, popped);
+        replies.slots.undelivered_mut().insert(mark.slot, popped);
     }
-    parts.answer_shared(mark, reply);
+    Next::Shared(reply)
 }
 
-/// Runs a pop outside the lane, where it can be sent again.
-fn pop_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-    let (context, client) = (
-        Arc::clone(&parts.context),
-        Arc::clone(&parts.connection.client),
-    );
-    let work = async move {
-        let executed = context.propose(&call, Purpose::Pop(&client)).await;
-        guarded(context, call, executed)
+/// Ends the task of a pop. Its elements are put back if the result never reaches the session.
+fn finish_pop(context: Arc<RedisContext>, call: Arc<Call>, result: Result<Executed>) -> Next {
+    let executed = match result {
+        Ok(executed) => Some(executed),
+        Err(failure) => return Next::Fail(failure),
     };
-    parts.reply_alone(mark, work, finish_pop);
-}
-
-pub(crate) fn finish_pop(parts: &mut Parts, mark: Mark, result: Result<PutBack>) {
-    match result {
-        Ok(mut guard) => {
-            let executed = guard.executed.take().expect("it guards a result");
-            if let Some((_, revision)) = executed.position {
-                parts.connection.recipient.tracking.note_own_write(revision);
-            }
-            deliver(parts, mark, &guard.call, executed.reply, executed.journaled);
-        }
-        Err(error) => parts.answer(mark, Err(error)),
-    }
-}
-
-/// Adds the guard that puts the elements back if the result never reaches the session.
-pub(crate) fn guarded(
-    context: Arc<RedisContext>,
-    call: Arc<Call>,
-    executed: Result<Executed>,
-) -> Result<PutBack> {
-    executed.map(|executed| PutBack {
+    let mut guard = PutBack {
         context,
         call,
-        executed: Some(executed),
+        executed,
+    };
+    Next::then(move |own, mark| {
+        let done = guard.executed.take().expect("it guards a result");
+        if let Some((_, revision)) = done.position {
+            own.connection.recipient.tracking.note_own_write(revision);
+        }
+        deliver(
+            &mut own.replies,
+            mark,
+            &guard.call,
+            done.reply,
+            done.journaled,
+        )
     })
 }

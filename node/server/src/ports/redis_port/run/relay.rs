@@ -10,7 +10,7 @@
 //! is repeated only if no later command of its pipeline can have run.
 
 mod alone;
-mod batch;
+pub(crate) mod batch;
 pub(crate) mod lanes;
 mod round;
 
@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
+
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Route};
 use kelp_redis::table::Flag;
@@ -26,9 +26,9 @@ use kelp_seams::mutant;
 use kelp_state::GroupId;
 use kelp_state::shard::{Coverage, Target};
 
+use super::Next;
 use super::blocking::block;
 use super::incoming::Incoming;
-use super::parts::Parts;
 use super::transaction::WATCH;
 use crate::observe::RequestKind;
 use crate::ports::failure::Result;
@@ -36,14 +36,14 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::order::Order;
 use crate::ports::redis_port::order::{RunKey, Turn};
+use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::plan::{Place, Plan};
 use crate::ports::redis_port::relay::{Relayed, may_block, starts_now};
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::run::parts::turns::Step;
+use crate::ports::redis_port::scheduler::CommandOrder;
 use crate::ports::redis_port::shard::redirection;
-use crate::ports::redis_port::state::{Queued, is_plain_read};
+use crate::ports::redis_port::state::Queued;
 use crate::ports::shard::{Locality, Owner, is_spread};
 
 pub(crate) use alone::{exec_elsewhere, spread, watch_elsewhere};
@@ -56,7 +56,7 @@ use round::turn_back;
 pub(crate) struct Relay {
     /// Those for whose next replies no task waits. Several only with `lanes`.
     batches: Vec<Batch>,
-    lanes: Option<Box<Lanes>>,
+    pub(crate) lanes: Option<Box<Lanes>>,
     /// That of the command that was admitted last.
     lane: Option<GroupId>,
     kept: Option<Box<Kept>>,
@@ -68,7 +68,10 @@ pub(crate) enum Admitted {
     Yes,
     /// It must be presented again.
     Later,
-    Refused,
+    /// It is behind a lane that has failed.
+    Refused {
+        is_ordered: bool,
+    },
 }
 
 /// The last command, which follows its slot if this shard turns out not to serve that.
@@ -84,25 +87,21 @@ impl Relay {
     #[inline(never)]
     pub(crate) fn admit(
         &mut self,
-        parts: &mut Parts,
+        connection: &mut Connection,
+        order: &mut CommandOrder,
+        replies: &mut Replies,
+        pass: &mut Pass,
         plan: Plan,
         incoming: &mut Incoming<'_, '_>,
     ) -> Admitted {
-        let (command, next_reply) = (incoming.command, parts.replies.slots.next_reply());
+        let (command, next_reply) = (incoming.command, replies.slots.next_reply());
         let slot = incoming
             .mark
-            .map_or(parts.replies.slots.next_slot(), |mark| mark.slot);
-        self.lane = self.lane_of(
-            &parts.connection,
-            &parts.order,
-            &parts.replies,
-            plan,
-            command,
-            slot,
-        );
+            .map_or(replies.slots.next_slot(), |mark| mark.slot);
+        self.lane = self.lane_of(connection, order, replies, plan, command, slot);
         let turn = match (self.lane, plan.place) {
             (Some(_), _) => Turn::With(RunKey::Lanes),
-            (None, Place::Shard(target)) => turn_in_shard(&parts.context, command, target),
+            (None, Place::Shard(target)) => turn_in_shard(&connection.context, command, target),
             (None, _) => Turn::Pipelined,
         };
         let awaited = self
@@ -110,35 +109,39 @@ impl Relay {
             .as_ref()
             .zip(self.lane)
             .map_or(0, |(lanes, lane)| lanes.awaited_by(lane, command));
-        if !parts.order.admits(turn, &parts.replies.slots)
-            || !parts.order.admits_after(awaited, &parts.replies.slots)
-        {
+        if !order.admits(turn, &replies.slots) || !order.admits_after(awaited, &replies.slots) {
             return Admitted::Later;
         }
         if let Some(lanes) = &mut self.lanes {
             if lanes.is_stopped(self.lane, command) {
-                lanes.note_refusal(&parts.connection, &mut parts.pass);
-                let mark = incoming.open(parts);
-                parts.refuse_behind_lane(mark, self.lane.is_none());
-                return Admitted::Refused;
+                lanes.note_refusal(connection, pass);
+                let is_ordered = self.lane.is_none();
+                return Admitted::Refused { is_ordered };
             }
             lanes.note(self.lane, command, slot, next_reply);
         }
         if command.may_write() {
-            note_written(&parts.connection, plan.locality);
+            note_written(connection, plan.locality);
         }
-        self.prepare(parts, plan, incoming);
+        if command.group == Group::Scripting && !connection.is_cluster() {
+            complete_script(connection, plan.locality, incoming);
+        }
+        if plan.locality == Locality::MayMove && !connection.transaction.is_open() {
+            let mark = incoming.open(connection, replies, pass);
+            incoming.mark = Some(mark);
+            let call = connection.single_call(incoming.arguments.words().to_vec());
+            self.keep(order, replies, &mark, call, Vec::new());
+        }
         Admitted::Yes
     }
 
-    /// See [`Parts::end_failed_pipeline`].
+    /// Lets the stopped lanes run again if the input that has just begun is no part of their pipeline.
     #[inline]
-    pub(crate) fn input_begins(&mut self, context: &RedisContext, replies: &Replies) {
+    pub(crate) fn input_begins(&mut self, connection: &Connection, replies: &Replies) {
         if let Some(lanes) = &mut self.lanes
-            && replies.slots.len() == 0
-            && replies.memory.output.is_empty()
+            && replies.is_drained()
         {
-            lanes.resume(context.port.clock.monotonic());
+            lanes.resume(connection.context.port.clock.monotonic());
         }
     }
 
@@ -146,7 +149,7 @@ impl Relay {
     fn lane_of(
         &mut self,
         connection: &Connection,
-        order: &Order<Step>,
+        order: &CommandOrder,
         replies: &Replies,
         plan: Plan,
         command: &Command,
@@ -168,38 +171,53 @@ impl Relay {
         self.lanes.as_ref()?.of(plan, command)
     }
 
-    /// Completes a script, and keeps a command whose slot may move.
-    fn prepare(&mut self, parts: &mut Parts, plan: Plan, incoming: &mut Incoming<'_, '_>) {
-        if incoming.command.group == Group::Scripting && !parts.connection.is_cluster() {
-            complete_script(&mut parts.connection, plan.locality, incoming);
-        }
-        if plan.locality == Locality::MayMove && !parts.connection.transaction.is_open() {
-            let mark = *incoming.mark.insert(incoming.open(parts));
-            let call = parts
-                .connection
-                .single_call(incoming.arguments.words().to_vec());
-            self.keep(parts, mark, call, Vec::new());
-        }
-    }
-
     /// Starts the command that was admitted last.
     pub(crate) fn start(
         &mut self,
-        parts: &mut Parts,
-        mark: Mark,
-        command: &Command,
-        words: Vec<Bytes>,
+        connection: &mut Connection,
+        order: &mut CommandOrder,
+        replies: &Replies,
+        mark: &mut Mark,
+        call: Arc<Call>,
         target: Target,
-    ) {
-        let (call, lane) = (parts.connection.single_call(words), self.lane);
-        self.send_elsewhere(parts, mark, command, call, target, lane);
+    ) -> Next {
+        if connection.numbers.is_some() {
+            return turn_back(connection, target);
+        }
+        let command = mark.command.expect("it has a plan");
+        if is_batched(command) {
+            mark.is_relayed = true;
+            let batch = self.batch_for(connection, order, replies, mark.slot, target);
+            batch.relayed.push(command, Arc::clone(&call), target);
+            hold_if_pop(connection, &mut batch.relayed, command);
+            batch.commands.push_back((*mark, call));
+            return Next::Pending;
+        }
+        let mut relayed = relayed(connection, mark, target, &call);
+        if may_block(command, &call.request.commands[0]) {
+            hold_if_pop(connection, &mut relayed, command);
+            mark.kind = RequestKind::Wait;
+            return block(call, Some(relayed.into()));
+        }
+        Next::alone(async move {
+            let result = relayed.next().await;
+            Next::then(move |scheduler, mark| {
+                invalidate(
+                    &scheduler.connection,
+                    mark.command,
+                    &call.request.commands[0],
+                );
+                answer_relayed(result)
+            })
+        })
     }
 
     /// Lets a command with nothing executed behind it follow its slot.
     pub(crate) fn keep(
         &mut self,
-        parts: &mut Parts,
-        mark: Mark,
+        order: &mut CommandOrder,
+        replies: &Replies,
+        mark: &Mark,
         call: Arc<Call>,
         queue: Vec<Queued>,
     ) {
@@ -209,25 +227,39 @@ impl Relay {
             queue,
         }));
         if !mutant!("repeat_moved_out_of_order") {
-            parts.take_turn(mark, Turn::Last);
+            order.take_turn(mark.slot, Turn::Last, &replies.slots);
         }
     }
 
     /// Takes a command that this shard has refused: relays it, or replies with the place of `target`.
-    pub(crate) fn redirect(&mut self, parts: &mut Parts, mark: Mark, target: Target) {
-        if self.follow_slot(parts, mark, target) {
-            return;
+    pub(crate) fn redirect(
+        &mut self,
+        connection: &mut Connection,
+        order: &mut CommandOrder,
+        replies: &Replies,
+        mark: &mut Mark,
+        target: Target,
+    ) -> Next {
+        let kept = self.kept.take_if(|kept| kept.slot == mark.slot);
+        let Some((kept, command)) = kept.zip(mark.command) else {
+            return refuse_moved(connection, mark, target);
+        };
+        let Kept { call, queue, .. } = *kept;
+        if connection.numbers.is_some() {
+            turn_back(connection, target)
+        } else if command.is_exec() {
+            exec_elsewhere(connection, mark, &call, queue, target, None)
+        } else if starts_now(command, &call.request.commands[0]) {
+            refuse_moved(connection, mark, target)
+        } else if command.route == WATCH {
+            watch_elsewhere(connection, mark, call, target)
+        } else if is_spread(call.database, command, &call.request.commands[0]) {
+            spread(connection, mark, command, call.request.commands[0].clone())
+        } else {
+            // Nothing is behind it, so it runs beside no other command.
+            self.lane = None;
+            self.start(connection, order, replies, mark, call, target)
         }
-        let (context, coverage) = (Arc::clone(&parts.context), parts.connection.coverage());
-        let error = async move { redirection(&context, target, coverage, mark.started).await };
-        parts.spawn(error.boxed(), move |parts, error| {
-            if parts.connection.is_cluster()
-                && let Some(watched) = parts.connection.transaction.watched_mut()
-            {
-                watched.forget_redirected();
-            }
-            parts.refuse(mark, error);
-        });
     }
 
     #[inline]
@@ -235,137 +267,59 @@ impl Relay {
         !self.batches.is_empty() || self.kept.is_some()
     }
 
-    /// Starts the batches, or asks for their next replies once the client has read the last ones.
-    #[inline(never)]
-    pub(crate) fn advance(&mut self, parts: &mut Parts) {
-        let next_reply = parts.replies.slots.next_reply();
-        self.kept.take_if(|kept| kept.slot < next_reply);
+    /// Lets no further command join a batch.
+    pub(crate) fn close_batches(&mut self, order: &mut CommandOrder, replies: &Replies) {
+        self.kept
+            .take_if(|kept| kept.slot < replies.slots.next_reply());
         if !self.batches.is_empty() {
-            parts.order.close_batch(&parts.replies.slots);
+            order.close_batch(&replies.slots);
         }
-        while let Some(at) = self
+    }
+
+    /// Takes out a batch that may be sent, or whose next replies may be asked for.
+    pub(crate) fn next_due(&mut self, replies: &Replies) -> Option<Batch> {
+        let at = self
             .batches
             .iter()
-            .position(|batch| batch.is_due(&parts.replies))
-        {
-            let mut batch = self.batches.swap_remove(at);
-            let are_reads = || {
-                batch
-                    .commands
-                    .iter()
-                    .all(|(mark, _)| is_plain_read(mark.command))
-            };
-            if batch
-                .starts_at
-                .take()
-                .is_some_and(|slot| parts.replies.pipeline.stops(slot, are_reads))
-            {
-                for (mark, _) in batch.commands {
-                    parts.refuse_behind_failure(mark);
-                }
-                continue;
-            }
-            let step = async move {
-                batch.relayed.advance().await;
-                batch
-            };
-            parts.spawn(step.boxed(), |parts, mut batch| {
-                parts.hand_to(|own: &mut Self, parts| {
-                    batch.answer(parts, own.lanes.as_deref_mut());
-                    if !batch.commands.is_empty() {
-                        own.batches.push(batch);
-                    }
-                    if !own.batches.is_empty() {
-                        parts.connection.client.wake();
-                    }
-                });
-            });
-        }
+            .position(|batch| batch.is_due(replies))?;
+        Some(self.batches.swap_remove(at))
     }
 
-    /// Sends a command that this shard has refused to the owner of `target`, if it was kept.
-    /// Returns whether it has.
-    fn follow_slot(&mut self, parts: &mut Parts, mark: Mark, target: Target) -> bool {
-        let kept = self.kept.take_if(|kept| kept.slot == mark.slot);
-        let Some((kept, command)) = kept.zip(mark.command) else {
-            return false;
-        };
-        let Kept { call, queue, .. } = *kept;
-        if parts.connection.numbers.is_some() {
-            turn_back(parts, mark, target);
-        } else if command.is_exec() {
-            exec_elsewhere(parts, mark, &call, queue, target, None);
-        } else if starts_now(command, &call.request.commands[0]) {
-            return false;
-        } else if command.route == WATCH {
-            watch_elsewhere(parts, mark, call, target);
-        } else if is_spread(call.database, command, &call.request.commands[0]) {
-            spread(parts, mark, command, call.request.commands[0].clone());
-        } else {
-            self.send_elsewhere(parts, mark, command, call, target, None);
+    /// Takes back a batch from [`Relay::next_due`], whose replies so far are passed on.
+    pub(crate) fn take_back(&mut self, connection: &Connection, batch: Batch) {
+        if !batch.commands.is_empty() {
+            self.batches.push(batch);
         }
-        true
-    }
-
-    fn send_elsewhere(
-        &mut self,
-        parts: &mut Parts,
-        mut mark: Mark,
-        command: &Command,
-        call: Arc<Call>,
-        target: Target,
-        lane: Option<GroupId>,
-    ) {
-        if parts.connection.numbers.is_some() {
-            turn_back(parts, mark, target);
-        } else if is_batched(command) {
-            mark.is_relayed = true;
-            let batch = self.batch_for(parts, mark, target, lane);
-            batch.relayed.push(command, Arc::clone(&call), target);
-            hold_if_pop(&mut parts.connection, &mut batch.relayed, command);
-            batch.commands.push_back((mark, call));
-        } else if may_block(command, &call.request.commands[0]) {
-            let mut relayed = relayed(&parts.connection, &mut mark, target, &call);
-            hold_if_pop(&mut parts.connection, &mut relayed, command);
-            mark.kind = RequestKind::Wait;
-            block(parts, mark, call, Some(relayed.into()));
-        } else {
-            let mut relayed = relayed(&parts.connection, &mut mark, target, &call);
-            parts.alone(
-                mark,
-                async move { relayed.next().await },
-                move |parts, result| {
-                    answer_relayed(parts, mark, result);
-                    invalidate(&parts.connection, mark.command, &call.request.commands[0]);
-                },
-            );
+        if !self.batches.is_empty() {
+            connection.client.wake();
         }
     }
 
     /// The order has admitted the command, so it belongs to the open run, if there is one.
     fn batch_for(
         &mut self,
-        parts: &mut Parts,
-        mark: Mark,
+        connection: &Connection,
+        order: &mut CommandOrder,
+        replies: &Replies,
+        slot: u64,
         target: Target,
-        lane: Option<GroupId>,
     ) -> &mut Batch {
-        let key = parts
-            .order
-            .open_batch(&parts.replies.slots)
+        let lane = self.lane;
+        let key = order
+            .open_batch(&replies.slots)
             .unwrap_or_else(|| match lane {
                 Some(_) => RunKey::Lanes,
-                None => RunKey::Shard(owner_of(&parts.context, target)),
+                None => RunKey::Shard(owner_of(&connection.context, target)),
             });
-        parts.take_turn(mark, Turn::With(key));
+        order.take_turn(slot, Turn::With(key), &replies.slots);
         if let Some(at) = self.batches.iter().position(|batch| batch.lane == lane) {
             return &mut self.batches[at];
         }
         let lanes = self.lanes.as_ref().filter(|_| lane.is_some());
         self.batches.push_mut(Batch {
             lane,
-            starts_at: Some(lanes.map_or(mark.slot, |lanes| lanes.ordered_until)),
-            relayed: relayed_of(&parts.connection),
+            starts_at: Some(lanes.map_or(slot, |lanes| lanes.ordered_until)),
+            relayed: relayed_of(connection),
             commands: VecDeque::new(),
         })
     }
@@ -444,11 +398,25 @@ fn owner_of(context: &RedisContext, target: Target) -> Owner {
     Owner::of(&context.replica().raft, target, Coverage::Cluster)
 }
 
-fn answer_relayed(parts: &mut Parts, mark: Mark, result: Result<Executed>) {
-    match result {
-        Ok(executed) => parts.answer_encoded(mark, executed.reply.into()),
-        Err(error) => parts.answer(mark, Err(error)),
-    }
+fn answer_relayed(result: Result<Executed>) -> Next {
+    Next::encoded(result.map(|executed| executed.reply.into()))
+}
+
+/// Replies with the place of `target`.
+fn refuse_moved(connection: &Connection, mark: &Mark, target: Target) -> Next {
+    let (context, coverage) = (Arc::clone(&connection.context), connection.coverage());
+    let started = mark.started;
+    Next::Spawn(Box::pin(async move {
+        let error = redirection(&context, target, coverage, started).await;
+        Next::then(|scheduler, _| {
+            if scheduler.connection.is_cluster()
+                && let Some(watched) = scheduler.connection.transaction.watched_mut()
+            {
+                watched.forget_redirected();
+            }
+            Next::Refuse(error)
+        })
+    }))
 }
 
 /// This node learns of no change in another shard, so its client must not cache the value.

@@ -13,11 +13,10 @@ use kelp_redis::command::Command;
 use kelp_redis::table::Flag;
 use kelp_state::MIGRATION_FEATURES;
 
-use super::parts::Parts;
+use super::Next;
 use crate::ports::failure::{Effect, Result};
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::replies::recorder::{has_monitors, show_to_monitors};
 
@@ -26,13 +25,13 @@ const SOURCE: &str = "lua";
 
 /// The need to know the calls of a request: for monitors, for its connection, or for both.
 #[derive(Clone, Copy)]
-pub(super) struct Observers {
+pub(crate) struct Observers {
     is_tracked: bool,
 }
 
 impl Observers {
     /// Those of a request that starts now.
-    pub(super) fn of<'a>(
+    pub(crate) fn of<'a>(
         connection: &Connection,
         mut commands: impl Iterator<Item = &'a Command>,
     ) -> Option<Self> {
@@ -42,7 +41,7 @@ impl Observers {
     }
 
     /// Makes `call` report its calls. `None` if it cannot.
-    pub(super) fn ask(self, connection: &Connection, call: &mut Arc<Call>) -> Option<Self> {
+    pub(crate) fn ask(self, connection: &Connection, call: &mut Arc<Call>) -> Option<Self> {
         // A relaying node may fetch the stored reply, and would pass it on as it is.
         if connection.hops > 0 || connection.context.replica().raft.features() < MIGRATION_FEATURES
         {
@@ -54,7 +53,7 @@ impl Observers {
     }
 
     /// Takes the calls out of the result of a request that was asked for them.
-    pub(super) fn take(self, connection: &Connection, call: &Call, result: &mut Result<Executed>) {
+    pub(crate) fn take(self, connection: &Connection, call: &Call, result: &mut Result<Executed>) {
         let calls = match result {
             Ok(executed) => ScriptCalls::take(&mut executed.reply),
             Err(failure) if matches!(failure.effect, Effect::Moved(_)) => {
@@ -77,7 +76,7 @@ impl Observers {
     }
 
     /// Call it for a request whose calls this node does not learn.
-    pub(super) fn note_unknown(self, connection: &Connection) {
+    pub(crate) fn note_unknown(self, connection: &Connection) {
         if self.is_tracked {
             connection.recipient.invalidate_all();
         }
@@ -88,19 +87,19 @@ impl Observers {
     }
 
     /// Runs a script that was asked for its calls.
-    pub(super) fn run(self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-        let (context, own) = (Arc::clone(&parts.context), Arc::clone(&call));
-        let work = async move {
-            if context.writing_scripts.contains(&own) {
-                context.propose(&own, Purpose::Command).await
+    pub(crate) fn run(self, connection: &Connection, call: Arc<Call>) -> Next {
+        let context = Arc::clone(&connection.context);
+        Next::alone(async move {
+            let mut result = if context.writing_scripts.contains(&call) {
+                context.propose(&call, Purpose::Command).await
             } else {
-                context.execute(&own, Purpose::Command).await
-            }
-        };
-        parts.alone(mark, work, move |parts, mut result| {
-            self.take(&parts.connection, &call, &mut result);
-            parts.executed(mark, result);
-        });
+                context.execute(&call, Purpose::Command).await
+            };
+            Next::then(move |scheduler, _| {
+                self.take(&scheduler.connection, &call, &mut result);
+                Next::executed(result)
+            })
+        })
     }
 }
 

@@ -14,13 +14,15 @@ use kelp_redis::shard::has_only_one_key;
 use kelp_redis::{Overlay, Reply};
 use kelp_state::CachedRequest;
 
-use super::log::hand_to_log;
-use super::parts::Parts;
-use crate::ports::failure::Result;
+use super::Next;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::run::parts::TimeSlice;
+use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::pass::TimeSlice;
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::scheduler::CommandLane;
 use crate::ports::redis_port::steps::{Sizing, bytes_in, store};
 
 /// Commands of this size together add a small part of what one command may store.
@@ -62,45 +64,42 @@ impl Staged {
         }
     }
 
-    pub(crate) fn start(&mut self, parts: &mut Parts, mark: Mark, words: Vec<Bytes>) {
-        let call = parts.connection.single_call(words);
+    pub(crate) fn start(
+        &mut self,
+        connection: &Connection,
+        lane: &CommandLane,
+        replies: &Replies,
+        pass: &mut Pass,
+        mark: &Mark,
+        words: Vec<Bytes>,
+    ) -> Next {
+        let (context, call) = (&connection.context, connection.single_call(words));
         if call.staging() == Some(Staging::Payload) {
-            if is_small_restore(&mut parts.time_slice, mark, &call) {
-                return hand_to_log(parts, mark, call);
-            }
-            return store_alone(parts, mark, call);
+            let is_small = is_small_restore(&mut pass.time_slice, mark, &call);
+            return propose_or_store(context, call, is_small);
         }
-        if !parts.lane.is_writing() {
+        if !lane.is_writing() {
             self.trial_work = 0;
         }
         let may_trust_trial = self.knows_sizes
             && self.trial_work < TRIAL_WORK_MAX
-            && parts.replies.memory.in_flight_bytes <= IN_FLIGHT_BYTES_MAX;
-        if may_trust_trial && self.is_small(&parts.context, &mut parts.time_slice, &call) {
-            return hand_to_log(parts, mark, call);
+            && replies.memory.in_flight_bytes <= IN_FLIGHT_BYTES_MAX;
+        if may_trust_trial && self.is_small(context, &mut pass.time_slice, &call) {
+            return Next::Propose(call);
         }
-        let context = Arc::clone(&parts.context);
-        let caught_up = async move { context.view().await.map(drop) };
-        parts.alone(
-            mark,
-            caught_up,
-            move |parts, caught_up: Result<()>| match caught_up {
-                Ok(()) => {
-                    parts.hand_to(move |own: &mut Self, parts| own.start_alone(parts, mark, call));
-                }
-                Err(failure) => parts.fail(mark, failure),
-            },
-        );
-    }
-
-    /// The node's state has all earlier writes of the connection.
-    fn start_alone(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-        self.trial_work = 0;
-        self.knows_sizes = self.is_small(&parts.context, &mut parts.time_slice, &call);
-        if self.knows_sizes {
-            return hand_to_log(parts, mark, call);
-        }
-        store_alone(parts, mark, call);
+        let context = Arc::clone(context);
+        Next::alone(async move {
+            if let Err(failure) = context.view().await {
+                return Next::Fail(failure);
+            }
+            // Now the node's state has all earlier writes of the connection.
+            Next::then(move |scheduler, _| {
+                let own = &mut scheduler.staged;
+                own.trial_work = 0;
+                own.knows_sizes = own.is_small(&context, &mut scheduler.pass.time_slice, &call);
+                propose_or_store(&context, call, own.knows_sizes)
+            })
+        })
     }
 
     /// Whether it succeeds within a small budget, on what is in memory.
@@ -132,7 +131,7 @@ impl Staged {
     }
 }
 
-fn is_small_restore(time_slice: &mut TimeSlice, mark: Mark, call: &Call) -> bool {
+fn is_small_restore(time_slice: &mut TimeSlice, mark: &Mark, call: &Call) -> bool {
     let payload = &call.request.commands[0][3];
     if mark.bytes > IN_FLIGHT_BYTES_MAX {
         return false;
@@ -143,8 +142,10 @@ fn is_small_restore(time_slice: &mut TimeSlice, mark: Mark, call: &Call) -> bool
             .is_some()
 }
 
-fn store_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-    let context = Arc::clone(&parts.context);
-    let stored = async move { store(&context, &call).await };
-    parts.reply_alone(mark, stored, Parts::executed);
+fn propose_or_store(context: &Arc<RedisContext>, call: Arc<Call>, is_small: bool) -> Next {
+    if is_small {
+        return Next::Propose(call);
+    }
+    let context = Arc::clone(context);
+    Next::alone(async move { Next::executed(store(&context, &call).await) })
 }

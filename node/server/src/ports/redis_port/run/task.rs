@@ -3,68 +3,58 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use kelp_redis::command::Command;
 use kelp_redis::reply_if_in_effect;
 
-use super::parts::Parts;
+use super::Next;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::plan::Work;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::samples::object_frequency;
 
-pub(super) fn start(
-    parts: &mut Parts,
-    mark: Mark,
+pub(crate) fn start(
+    connection: &Connection,
     work: Work,
     command: &'static Command,
     words: Vec<Bytes>,
-) {
-    let (context, connection) = (Arc::clone(&parts.context), &parts.connection);
+) -> Next {
+    let (context, version) = (Arc::clone(&connection.context), connection.version);
     match work {
-        Work::Trial => try_on_view(parts, mark, connection.single_call(words)),
-        Work::Proposal => propose_alone(parts, mark, connection.single_call(words)),
+        Work::Trial => try_on_view(connection, connection.single_call(words)),
+        Work::Proposal => propose_alone(connection, connection.single_call(words)),
         Work::Frequency => {
             let call = connection.single_call(words);
-            parts.reply_alone(
-                mark,
-                async move { object_frequency(&context, &call).await },
-                Parts::answer,
-            );
+            Next::alone(async move { Next::reply(object_frequency(&context, &call).await) })
         }
         Work::Libraries => {
             let call = connection.single_call(words);
-            parts.reply_alone(
-                mark,
-                async move { change_libraries(&context, &call).await },
-                Parts::executed,
-            );
+            Next::alone(async move { Next::executed(change_libraries(&context, &call).await) })
         }
         Work::OwnSize => {
             let size = connection.node_call(command, words).own_size();
-            parts.reply_alone(mark, encoded(size, mark.version), Parts::answer_work);
+            Next::alone(encoded(size, version).map(Next::encoded))
         }
         Work::OwnKeys => {
             let keys = connection.node_call(command, words).own_keys();
-            parts.reply_alone(mark, encoded(keys, mark.version), Parts::answer_work);
+            Next::alone(encoded(keys, version).map(Next::encoded))
         }
     }
 }
 
 /// Sends a request to the log. Later commands wait for the reply.
-pub(super) fn propose_alone(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-    let context = Arc::clone(&parts.context);
-    let work = async move { context.propose(&call, Purpose::Command).await };
-    parts.reply_alone(mark, work, Parts::executed);
+pub(super) fn propose_alone(connection: &Connection, call: Arc<Call>) -> Next {
+    let context = Arc::clone(&connection.context);
+    Next::alone(async move { Next::executed(context.propose(&call, Purpose::Command).await) })
 }
 
-pub(super) fn try_on_view(parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-    let context = Arc::clone(&parts.context);
-    let work = async move { context.execute(&call, Purpose::Command).await };
-    parts.reply_alone(mark, work, Parts::executed);
+pub(super) fn try_on_view(connection: &Connection, call: Arc<Call>) -> Next {
+    let context = Arc::clone(&connection.context);
+    Next::alone(async move { Next::executed(context.execute(&call, Purpose::Command).await) })
 }
 
 /// FUNCTION LOAD, RESTORE and DELETE. A cluster client sends them to every node and expects each

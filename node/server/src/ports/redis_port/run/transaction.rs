@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, NodeCommand, Route, TransactionCommand};
 use kelp_redis::shard::check_transaction;
@@ -14,12 +15,11 @@ use kelp_redis::{Reply, Request};
 use kelp_state::LARGE_COMMAND_BYTES_MAX;
 use kelp_state::shard::Target;
 
-use super::log::hand_to_log;
-use super::node::NodeCommands;
-use super::parts::Parts;
-use super::relay::{Relay, exec_elsewhere, watch_elsewhere};
+use super::relay::{exec_elsewhere, watch_elsewhere};
 use super::script_calls::Observers;
-use super::view::read;
+use super::{Next, node};
+use crate::ports::redis_port::pass::Pass;
+
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
@@ -37,7 +37,6 @@ pub(crate) const WATCH: Route = Route::Node(NodeCommand::Transaction(Transaction
 
 /// A transaction between its EXEC and its start.
 struct Exec {
-    mark: Mark,
     queue: Vec<Queued>,
     watched: Option<WatchedKeys>,
     call: Arc<Call>,
@@ -45,125 +44,135 @@ struct Exec {
     observers: Option<Observers>,
 }
 
-pub(crate) fn control(parts: &mut Parts, mark: Mark, control: TransactionCommand) {
+pub(crate) fn control(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    mark: &mut Mark,
+    control: TransactionCommand,
+) -> Next {
     let result = match control {
-        TransactionCommand::Exec => return exec(parts, mark),
+        TransactionCommand::Exec => return exec(connection, replies, pass, mark),
         TransactionCommand::Watch => unreachable!("it starts with its keys"),
-        TransactionCommand::Multi => parts.connection.transaction.begin(),
-        TransactionCommand::Discard => parts.connection.transaction.discard(),
+        TransactionCommand::Multi => connection.transaction.begin(),
+        TransactionCommand::Discard => connection.transaction.discard(),
         // An open transaction queues it, so there are only watched keys to forget.
         TransactionCommand::Unwatch => {
-            parts.connection.transaction.clear();
+            connection.transaction.clear();
             Ok(())
         }
     };
-    parts.answer(mark, result.map(|()| Reply::ok()));
+    Next::reply(result.map(|()| Reply::ok()))
 }
 
 pub(crate) fn queue(
-    parts: &mut Parts,
-    mark: Mark,
-
+    connection: &mut Connection,
+    replies: &Replies,
+    mark: &Mark,
     command: &'static Command,
     arguments: Vec<Bytes>,
-) {
+) -> Next {
     let queued = Queued::new(command, arguments, mark.bytes);
-    if let Err(error) = parts.may_hold(queued.bytes) {
-        let error = long_transaction_error(&parts.connection, &queued).unwrap_or(error);
-        return parts.reject(mark, error);
+    if let Err(error) = connection.may_hold(queued.bytes, &replies.memory) {
+        let error = long_transaction_error(connection, &queued).unwrap_or(error);
+        return Next::Reject(error);
     }
-    parts.connection.transaction.push(queued);
-    parts.answer(mark, Ok(Reply::simple("QUEUED")));
+    connection.transaction.push(queued);
+    Next::Reply(Reply::simple("QUEUED"))
 }
 
 pub(crate) fn watch(
-    parts: &mut Parts,
-    mark: Mark,
+    connection: &mut Connection,
+    replies: &Replies,
+    mark: &mut Mark,
     locality: Locality,
     command: &'static Command,
     arguments: Vec<Bytes>,
-) {
-    if parts.connection.transaction.is_open() {
-        return parts.answer(
-            mark,
-            Err(Failure::of("ERR WATCH inside MULTI is not allowed")),
-        );
+) -> Next {
+    if connection.transaction.is_open() {
+        return Next::Fail(Failure::of("ERR WATCH inside MULTI is not allowed"));
     }
     let keys = &arguments[1..];
-    if let Err(error) = parts.may_hold(keys.iter().map(WatchedKeys::bytes_of).sum()) {
-        parts.connection.fail_watch();
-        return parts.refuse(mark, error);
+    let bytes = keys.iter().map(WatchedKeys::bytes_of).sum();
+    if let Err(error) = connection.may_hold(bytes, &replies.memory) {
+        connection.fail_watch();
+        return Next::Refuse(error);
     }
-    let (context, database) = (Arc::clone(&parts.context), parts.connection.database);
-    let credential = parts.connection.login.gate.actor().credential;
-    let watched = parts.connection.transaction.watch(&context);
+    let (context, database) = (Arc::clone(&connection.context), connection.database);
+    let credential = connection.login.gate.actor().credential;
+    let watched = connection.transaction.watch(&context);
     let keys: Vec<_> = keys
         .iter()
         .filter_map(|key| watched.add((database, Bytes::copy_from_slice(key))))
         .collect();
     if let Locality::Elsewhere(target) = locality {
-        return watch_elsewhere(parts, mark, parts.connection.single_call(arguments), target);
+        let call = connection.single_call(arguments);
+        return watch_elsewhere(connection, mark, call, target);
     }
     let read = async move {
         let checked = context.view_for(credential, database, command, &arguments);
         WatchedKeys::read(&context, checked.await?.view, keys).await
     };
     // The revisions must include the connection's earlier writes, and none of its later ones.
-    parts.alone(mark, read, move |parts, seen| {
-        let result = seen.map(|seen| {
-            if let Some(watched) = parts.connection.transaction.watched_mut() {
+    Next::alone(read.map(|seen| match seen {
+        Ok(seen) => Next::then(|scheduler, _| {
+            if let Some(watched) = scheduler.connection.transaction.watched_mut() {
                 watched.note_read(seen);
             }
-            Reply::ok()
-        });
-        parts.answer(mark, result);
-    });
+            Next::Reply(Reply::ok())
+        }),
+        Err(failure) => Next::Fail(failure),
+    }))
 }
 
-fn exec(parts: &mut Parts, mut mark: Mark) {
-    let may_write = parts.connection.transaction.may_write();
-    let (queue, watched) = match parts.connection.transaction.finish() {
+fn exec(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    mark: &mut Mark,
+) -> Next {
+    let may_write = connection.transaction.may_write();
+    let (queue, watched) = match connection.transaction.finish() {
         Ok(finished) => finished,
-        Err(error) => return parts.answer(mark, Err(error)),
+        Err(error) => return Next::Fail(error),
     };
-    if let Some(text) = slot_refusal_of_queue(&parts.connection, &queue, watched.as_ref()) {
-        return parts.refuse(mark, Failure::new(text));
+    if let Some(text) = slot_refusal_of_queue(connection, &queue, watched.as_ref()) {
+        return Next::Refuse(Failure::new(text));
     }
-    hold_until_answered(&mut parts.replies, &mut mark, &queue);
-    let call = transaction_call(&parts.connection, &queue, watched.as_ref());
-    let observers = Observers::of(&parts.connection, queue.iter().map(|queued| queued.command));
+    hold_until_answered(replies, mark, &queue);
+    let call = transaction_call(connection, &queue, watched.as_ref());
+    let observers = Observers::of(connection, queue.iter().map(|queued| queued.command));
     Exec {
-        mark,
         queue,
         watched,
         call,
         may_write,
         observers,
     }
-    .start(parts);
+    .start(connection, pass, mark)
 }
 
 impl Exec {
-    fn start(mut self, parts: &mut Parts) {
-        let slots = parts.facts().slots;
+    fn start(mut self, connection: &Connection, pass: &mut Pass, mark: &mut Mark) -> Next {
+        let slots = pass.facts(&connection.context).slots;
         let Request {
             commands, watches, ..
         } = &self.call.request;
         if slots.is_some_and(|slots| !slots.served.has_databases)
-            && parts.connection.hops == 0
+            && connection.hops == 0
             && watches.is_empty()
             && shard::begins_in_first_shard(commands.iter().map(Vec::as_slice))
         {
-            return self.run_elsewhere(parts, Target::FirstShard, None);
+            return self.run_elsewhere(connection, mark, Target::FirstShard, None);
         }
-        let Some(slots) = slots.filter(|_| !parts.connection.is_cluster()) else {
-            return self.run_here(parts);
+        let Some(slots) = slots.filter(|_| !connection.is_cluster()) else {
+            return self.run_here(connection);
         };
         let exchange = self
             .watched
             .as_mut()
             .and_then(WatchedKeys::take_complete_exchange);
-        let exchange = exchange.filter(|exchange| exchange.origin == parts.connection.origin());
+        let exchange = exchange.filter(|exchange| exchange.origin == connection.origin());
         let target = match Locality::of_transaction(slots, self.call.database, &self.call.request) {
             Locality::Elsewhere(target) => target,
             // A split was aborted under its WATCH, which this node has then relayed to itself.
@@ -173,34 +182,41 @@ impl Exec {
                 Target::of_key(watch.database, &watch.key)
             }
             Locality::MayMove => {
-                return parts.hand_to(|relay: &mut Relay, parts| {
-                    relay.keep(parts, self.mark, Arc::clone(&self.call), self.queue.clone());
-                    self.run_here(parts);
+                return Next::then(|own, mark| {
+                    let (call, queue) = (Arc::clone(&self.call), self.queue.clone());
+                    own.relay
+                        .keep(&mut own.order, &own.replies, mark, call, queue);
+                    self.run_here(&own.connection)
                 });
             }
-            Locality::Here | Locality::Spread => return self.run_here(parts),
+            Locality::Here | Locality::Spread => return self.run_here(connection),
         };
-        self.run_elsewhere(parts, target, exchange);
+        self.run_elsewhere(connection, mark, target, exchange)
     }
 
-    fn run_elsewhere(self, parts: &mut Parts, target: Target, exchange: Option<Exchange>) {
+    fn run_elsewhere(
+        self,
+        connection: &Connection,
+        mark: &mut Mark,
+        target: Target,
+        exchange: Option<Exchange>,
+    ) -> Next {
         if let Some(observers) = self.observers {
-            observers.note_unknown(&parts.connection);
+            observers.note_unknown(connection);
         }
-        exec_elsewhere(parts, self.mark, &self.call, self.queue, target, exchange);
+        exec_elsewhere(connection, mark, &self.call, self.queue, target, exchange)
     }
 
-    fn run_here(self, parts: &mut Parts) {
+    fn run_here(self, connection: &Connection) -> Next {
         let Self {
-            mark,
             queue,
             watched,
             mut call,
             may_write: writes,
             observers,
         } = self;
-        let observers = observers.and_then(|own| own.ask(&parts.connection, &mut call));
-        audit_queue(&parts.connection, &queue);
+        let observers = observers.and_then(|own| own.ask(connection, &mut call));
+        audit_queue(connection, &queue);
         let absent = watched.filter(WatchedKeys::has_absent);
         // Only trials limit the number of scripts that run on a view.
         let needs_trial = !writes
@@ -209,49 +225,45 @@ impl Exec {
                 .any(|queued| queued.command.has(Flag::MayWrite));
         if is_simple(&queue) && absent.is_none() && !needs_trial && observers.is_none() {
             return if writes {
-                hand_to_log(parts, mark, call);
+                Next::Propose(call)
             } else {
-                read(parts, mark, Read::Request(call));
+                Next::Read(Read::Request(call))
             };
         }
-        let context = Arc::clone(&parts.context);
+        let context = Arc::clone(&connection.context);
         let observed = observers.map(|own| (own, Arc::clone(&call)));
-        let work = async move {
-            if let Some(watched) = absent {
-                return watched.propose(Arc::unwrap_or_clone(call)).await;
-            }
-            if writes {
-                context.propose(&call, Purpose::Command).await
-            } else {
-                context.execute(&call, Purpose::Command).await
-            }
-        };
-        parts.alone(mark, work, move |parts, mut result| {
-            if let Some((observers, call)) = observed {
-                observers.take(&parts.connection, &call, &mut result);
-            }
-            finish_transaction(parts, mark, queue, result, Parts::executed);
-        });
+        Next::alone(async move {
+            let mut result = match absent {
+                Some(watched) => watched.propose(Arc::unwrap_or_clone(call)).await,
+                None if writes => context.propose(&call, Purpose::Command).await,
+                None => context.execute(&call, Purpose::Command).await,
+            };
+            Next::then(move |scheduler, _| {
+                if let Some((observers, call)) = observed {
+                    observers.take(&scheduler.connection, &call, &mut result);
+                }
+                finish_transaction(queue, result, Next::executed)
+            })
+        })
     }
 }
 
 /// Takes the result of the request of EXEC. `answer` replies if nothing else is left to do.
 pub(crate) fn finish_transaction(
-    parts: &mut Parts,
-    mark: Mark,
     queue: Vec<Queued>,
     result: Result<Executed>,
-    answer: fn(&mut Parts, Mark, Result<Executed>),
-) {
+    answer: fn(Result<Executed>) -> Next,
+) -> Next {
     match result {
         Ok(Executed { reply, .. })
             if !is_simple(&queue) && matches!(reply[..], [b'*', b'0'..=b'9', ..]) =>
         {
-            parts.hand_to(move |node: &mut NodeCommands, parts| {
-                node.finish_transaction(parts, mark, queue, reply);
-            });
+            Next::then(|own, mark| {
+                let (connection, replies) = (&mut own.connection, &mut own.replies);
+                node::finish_transaction(connection, replies, &mut own.pass, mark, queue, reply)
+            })
         }
-        result => answer(parts, mark, result),
+        result => answer(result),
     }
 }
 

@@ -23,123 +23,117 @@ use kelp_redis::cluster::SLOT_COUNT;
 use kelp_state::shard::{Coverage, Target};
 use kelp_state::{StateError, StateView};
 
-use super::incoming::Incoming;
+use super::Next;
 use super::log::only_key;
-use super::parts::Parts;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::login::Login;
 use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::pass::TimeSlice;
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::scheduler::CommandLane;
 use crate::ports::redis_port::timeouts::DEADLINE;
 use crate::ports::shard::check_read;
 
-use on_task::{Attempt, TaskReader};
+use cached_reads::{CachedReads, LoadedArguments};
+use on_task::Attempt;
 
 pub(crate) struct View {
-    reader: TaskReader,
+    cached_reads: CachedReads,
+    loaded: LoadedArguments,
 }
 
 impl View {
     pub(crate) fn new(context: &RedisContext) -> Self {
         Self {
-            reader: TaskReader::new(context),
-        }
-    }
-
-    /// Answers a read at once if it can, and otherwise lets it wait in the lane for a view.
-    #[inline]
-    pub(crate) fn start(
-        &mut self,
-        parts: &mut Parts,
-        reading: Reading,
-        incoming: &mut Incoming<'_, '_>,
-    ) {
-        if !self.reader.answer_while_parsed(parts, reading, incoming) {
-            wait_for_view(parts, reading, incoming);
+            cached_reads: CachedReads::new(context),
+            loaded: LoadedArguments::default(),
         }
     }
 
     #[inline]
     pub(crate) fn end_pass(&mut self) {
-        self.reader.cached_reads.end_pass();
+        self.cached_reads.end_pass();
     }
 
-    /// The read that all other replies wait for is served even if those fill the memory.
-    #[inline(never)]
-    pub(crate) fn serve_ready(&mut self, parts: &mut Parts) {
-        while let Some(next) = parts.lane.peek_ready()
-            && !parts.time_slice.is_used()
-            && (parts.replies.memory.may_serve()
-                || (next.slot == parts.replies.slots.next_reply()
-                    && parts.replies.memory.output.is_empty()))
-            && let Some((mark, read, view)) = parts.lane.next_ready()
-        {
-            self.serve(parts, mark, read, view);
+    /// Takes the read that the lane has just returned.
+    #[inline]
+    pub(crate) fn serve(
+        &mut self,
+        connection: &Connection,
+        lane: &mut CommandLane,
+        replies: &mut Replies,
+        time_slice: &mut TimeSlice,
+        (mark, mut read, view): (Mark, Read, Arc<StateView>),
+    ) -> Next {
+        if let Err(failure) = check_rights(&connection.login, &mark, &read) {
+            return Next::Refuse(failure);
         }
-    }
-
-    fn serve(&mut self, parts: &mut Parts, mark: Mark, mut read: Read, view: Arc<StateView>) {
-        if let Err(failure) = check_rights(&parts.connection.login, mark, &read) {
-            return parts.refuse(mark, failure);
+        if let Err(target) = check_served(connection, &mut read) {
+            return Next::Refuse(target.into());
         }
-        if let Err(target) = check_served(&parts.connection, &mut read) {
-            return parts.refuse(mark, target.into());
-        }
-        match self.reader.answer(parts, mark, &mut read, &view) {
-            Attempt::Answered => {}
-            Attempt::Overdue => parts.lane.repeat_later(mark, read, &view),
+        match self.answer(
+            &connection.login,
+            replies,
+            time_slice,
+            &mark,
+            &mut read,
+            &view,
+        ) {
+            Attempt::Answered(next) => return next,
+            Attempt::Overdue => lane.repeat_later(mark, read, &view),
             Attempt::NeedsThread(class) => {
-                on_thread::start(
-                    &mut parts.lane,
-                    &parts.connection,
-                    class,
-                    (mark, read, view),
-                );
+                on_thread::start(lane, connection, class, (mark, read, view));
             }
         }
+        Next::Pending
     }
 }
 
-pub(crate) fn read(parts: &mut Parts, mark: Mark, read: Read) {
-    let deadline = mark.started + parts.context.outage.time_max(DEADLINE);
-    let footprint = |read: &Read| footprint_of_read(mark, read);
-    parts.lane.read_in_group(mark, deadline, read, footprint);
-}
-
-pub(crate) fn served(parts: &mut Parts, mark: Mark, result: Result<ServedRead, StateError>) {
-    match result {
-        Ok(served) => match Shortage::of(&served) {
-            Some(shortage) => parts.refuse(mark, shortage_failure(shortage)),
-            None => parts.answer_reserved(mark, served.reply),
-        },
-        Err(error) => parts.refuse(mark, Failure::of_read(&error)),
-    }
-}
-
-#[inline(never)]
-fn wait_for_view(parts: &mut Parts, reading: Reading, incoming: &mut Incoming<'_, '_>) {
-    let (mark, database) = (incoming.open(parts), parts.connection.database);
-    let arguments = &mut *incoming.arguments;
-    let job = match reading {
+/// Starts a read that was not answered while it was parsed.
+#[inline]
+pub(crate) fn start(
+    connection: &Connection,
+    reading: Reading,
+    arguments: &mut Arguments<'_>,
+) -> Next {
+    let database = connection.database;
+    Next::Read(match reading {
         Reading::Get => Read::Get(database, Bytes::copy_from_slice(arguments.first())),
-        Reading::Handler => Read::Request(parts.connection.single_call(arguments.take_words())),
+        Reading::Handler => Read::Request(connection.single_call(arguments.take_words())),
         Reading::Size => Read::Size(database),
         Reading::Keys => Read::Keys(database, arguments.words()[1].clone().into()),
-        Reading::Scan => return scan::scan(parts, mark, arguments.words()),
-    };
-    read(parts, mark, job);
+        Reading::Scan => return scan::scan(connection, arguments.words()),
+    })
+}
+
+/// Lets a read wait in the lane for a view.
+pub(crate) fn enqueue(connection: &Connection, lane: &mut CommandLane, mark: &Mark, read: Read) {
+    let deadline = mark.started + connection.context.outage.time_max(DEADLINE);
+    lane.read_in_group(*mark, deadline, read, |read| footprint_of_read(mark, read));
+}
+
+pub(crate) fn served(result: Result<ServedRead, StateError>) -> Next {
+    match result {
+        Ok(served) => match Shortage::of(&served) {
+            Some(shortage) => Next::Refuse(shortage_failure(shortage)),
+            None => Next::Reserved(served.reply),
+        },
+        Err(error) => Next::Refuse(Failure::of_read(&error)),
+    }
 }
 
 /// Checks the rights again, for a read that has its view. A request checks itself when it is executed.
 #[inline]
-fn check_rights(login: &Login, mark: Mark, read: &Read) -> Result<()> {
+fn check_rights(login: &Login, mark: &Mark, read: &Read) -> Result<()> {
     login.check_again(|rights| match (read, mark.command) {
         (Read::Get(database, key), _) => {
             rights.check_key(Action::Get, *database, key, KeyAccess::Read)
@@ -175,7 +169,7 @@ fn check_served(connection: &Connection, read: &mut Read) -> Result<(), Target> 
 }
 
 /// The keys that decide the reply to a read.
-pub(super) fn footprint_of_read(mark: Mark, read: &Read) -> Footprint {
+pub(crate) fn footprint_of_read(mark: &Mark, read: &Read) -> Footprint {
     match read {
         Read::Get(database, key) => Footprint::of_key(*database, key),
         Read::Request(call) => only_key(mark, call).map_or(Footprint::Everything, |key| {

@@ -27,10 +27,10 @@ pub(super) fn take_reads(session: &mut Session, input: &[u8]) -> usize {
     while session.accepts_input() {
         let rest = &input[taken..];
         let reads = parse(rest, &mut reads);
-        let (Some(last), Some(view)) = (reads.last(), session.parts.pass.view()) else {
+        let (Some(last), Some(view)) = (reads.last(), &session.scheduler.pass.view) else {
             break;
         };
-        let database = session.parts.connection.database;
+        let database = session.scheduler.connection.database;
         view.prefetch(reads.iter().filter_map(|read| {
             let sent = read.sent.arguments(rest);
             Target::of_row(database, read.row?, sent.get(1)?, sent.get(2))
@@ -39,14 +39,14 @@ pub(super) fn take_reads(session: &mut Session, input: &[u8]) -> usize {
         for read in reads {
             let arguments = &mut Arguments::new(read.sent.arguments(&frozen));
             arguments.frozen = Some(&frozen);
-            let (runners, parts) = (&mut session.runners, &mut session.parts);
+            let scheduler = &mut session.scheduler;
             let bytes = start + read.end - taken;
-            match dispatch::take(runners, parts, read.row, arguments, &input[taken..], bytes) {
+            match dispatch::take(scheduler, read.row, arguments, &input[taken..], bytes) {
                 Some(Flow::Continue) => taken += bytes,
                 Some(Flow::Close) => unreachable!("only an unknown name closes at once"),
                 None => return taken,
             }
-            if !(parts.pass.has_answered() && session.accepts_input()) {
+            if !(scheduler.pass.has_answered() && session.accepts_input()) {
                 return taken;
             }
         }

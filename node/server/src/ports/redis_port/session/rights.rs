@@ -20,10 +20,9 @@ use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::{Login, runs_on_node};
 use crate::ports::redis_port::node::acl::is_default_open;
 use crate::ports::redis_port::node::sentinel::check_rights;
-use crate::ports::redis_port::order::Order;
+use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::run::parts::Parts;
-use crate::ports::redis_port::run::parts::turns::Step;
+use crate::ports::redis_port::scheduler::CommandOrder;
 use crate::ports::redis_port::state::Queued;
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
@@ -37,11 +36,13 @@ const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client a
 /// becomes that of its subcommand. `None`: it must be presented again.
 #[inline]
 pub(super) fn allow(
-    parts: &mut Parts,
+    connection: &mut Connection,
+    order: &mut CommandOrder,
+    replies: &mut Replies,
+    pass: &mut Pass,
     found: &mut Option<&'static Command>,
     arguments: &Arguments<'_>,
 ) -> Option<Result<&'static Command>> {
-    let connection = &parts.connection;
     // This needs no copy. A transaction may have selected another database.
     if let Some(command) = *found
         && command.takes(arguments.sent.len())
@@ -56,37 +57,32 @@ pub(super) fn allow(
         Ok(command) => *found.insert(command),
         Err(error) => return Some(Err(error.into())),
     };
-    Some(check(parts, command, arguments.words())?.map(|()| command))
-}
-
-/// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
-/// presented again.
-#[inline(never)]
-fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> Option<Result<()>> {
-    match command.route {
+    let words = arguments.words();
+    let checked = match command.route {
         Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
-            return check_auth(
-                &mut parts.connection,
-                &mut parts.order,
-                &mut parts.replies,
-                &arguments[1..],
-            );
+            check_auth(connection, order, replies, &words[1..])
         }
         Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
-            return check_hello(
-                &mut parts.connection,
-                &mut parts.order,
-                &mut parts.replies,
-                &arguments[1..],
-            );
+            check_hello(connection, order, replies, &words[1..])
         }
-        _ if command.has(Flag::NoAuth) => return Some(Ok(())),
-        _ => {}
-    }
-    let (transaction, database) = (&parts.connection.transaction, parts.connection.database);
-    let is_sentinel = parts.connection.is_sentinel();
+        _ if command.has(Flag::NoAuth) => Some(Ok(())),
+        _ => check(connection, pass, command, words),
+    };
+    Some(checked?.map(|()| command))
+}
+
+/// Decides on a command of the right arity. `None`: it must be presented again.
+#[inline(never)]
+fn check(
+    connection: &mut Connection,
+    pass: &mut Pass,
+    command: &'static Command,
+    arguments: &[Bytes],
+) -> Option<Result<()>> {
+    let (transaction, database) = (&connection.transaction, connection.database);
+    let is_sentinel = connection.is_sentinel();
     let selected = transaction.selected().unwrap_or(database);
-    let verdict = parts.connection.login.gate.decide(|rights| {
+    let verdict = connection.login.gate.decide(|rights| {
         check_rights(rights, selected, command, arguments, is_sentinel)?;
         let mut checked = if transaction.is_open() {
             RightsCheck::Repeated
@@ -108,23 +104,23 @@ fn check(parts: &mut Parts, command: &'static Command, arguments: &[Bytes]) -> O
     });
     let needs_map =
         || Command::resolve(arguments).is_ok_and(|own| needs_map(own.innermost(arguments).0));
-    let verdict = parts.connection.login.gate.with_map(verdict, needs_map);
-    let now = || parts.pass.now(&parts.context);
-    if parts
-        .connection
+    let verdict = connection.login.gate.with_map(verdict, needs_map);
+    let now = || pass.now(&connection.context);
+    if connection
         .login
-        .waits_for_rights(&verdict, &parts.context, now)
+        .waits_for_rights(&verdict, &connection.context, now)
     {
-        parts.connection.client.wake();
+        connection.client.wake();
         return None;
     }
     Login::outcome_of(verdict)
 }
 
 /// AUTH [user] password. `None`: it must be presented again.
+#[cold]
 fn check_auth(
     connection: &mut Connection,
-    order: &mut Order<Step>,
+    order: &mut CommandOrder,
     replies: &mut Replies,
     arguments: &[Bytes],
 ) -> Option<Result<()>> {
@@ -141,9 +137,10 @@ fn check_auth(
 }
 
 /// Checks all options of HELLO before its login, so that all apply or none.
+#[cold]
 fn check_hello(
     connection: &mut Connection,
-    order: &mut Order<Step>,
+    order: &mut CommandOrder,
     replies: &mut Replies,
     arguments: &[Bytes],
 ) -> Option<Result<()>> {
@@ -162,7 +159,7 @@ fn check_hello(
 /// Waits for the replies to all earlier commands, which belong to the former user.
 fn log_in(
     connection: &mut Connection,
-    order: &mut Order<Step>,
+    order: &mut CommandOrder,
     replies: &mut Replies,
     user: &[u8],
     password: &[u8],

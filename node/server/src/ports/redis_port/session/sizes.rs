@@ -7,6 +7,7 @@ use kelp_redis::command::{Command, Staging};
 use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
 use super::UNAUTHENTICATED_BYTES_MAX;
+use super::dispatch::reject;
 use super::guard::refuse_malformed;
 use crate::access::{RightsCheck, Verdict};
 use crate::ports::connections::connection::{Flow, Frame};
@@ -16,7 +17,7 @@ use crate::ports::redis_port::answer::value_too_large;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::scheduler::Scheduler;
 
 type Step<'a> = Result<RespStep<'a>, RespError>;
 
@@ -49,48 +50,33 @@ pub(crate) fn is_oversized(context: &RedisContext, step: &Step<'_>) -> bool {
 ///
 /// `Err`: it is a complete RESTORE, and must be parsed again with these limits.
 pub(crate) fn begin_oversized(
-    parts: &mut Parts,
+    scheduler: &mut Scheduler,
     dropped: &mut Option<Box<Oversized>>,
     step: &Step<'_>,
     input: &[u8],
 ) -> Result<Frame, RespLimits> {
+    let (connection, replies) = (&mut scheduler.connection, &mut scheduler.replies);
     if let Err(error) = RespSkipper::default().skip(input) {
-        return Ok(refuse_malformed(
-            &parts.connection,
-            &mut parts.replies,
-            error,
-        ));
+        return Ok(refuse_malformed(connection, replies, error));
     }
-    if !parts.connection.login.is_complete() {
+    if !connection.login.is_complete() {
         match (
-            parts
-                .connection
-                .login
-                .gate
-                .decide(|_| Ok(RightsCheck::Repeated)),
+            connection.login.gate.decide(|_| Ok(RightsCheck::Repeated)),
             step,
         ) {
             (Verdict::Allowed, _) => {}
             (Verdict::Later, _) => return Ok(Frame::Later),
             (Verdict::Refused(_), Err(error)) => {
-                return Ok(refuse_malformed(
-                    &parts.connection,
-                    &mut parts.replies,
-                    *error,
-                ));
+                return Ok(refuse_malformed(connection, replies, *error));
             }
             (Verdict::Refused(_), Ok(_)) => {
-                return Ok(refuse_long_command(
-                    &mut parts.connection,
-                    &mut parts.replies,
-                    input.len() + 1,
-                ));
+                return Ok(refuse_long_command(connection, replies, input.len() + 1));
             }
         }
     }
     let failure = match step {
         Err(RespError::BulkLength) if is_restore(input) => {
-            let bytes_max = parts.context.port.budget.plan().restore_bytes_max();
+            let bytes_max = connection.context.port.budget.plan().restore_bytes_max();
             let limits = RespLimits {
                 argument_count_max: RESTORE_ARGUMENT_COUNT_MAX,
                 bulk_bytes_max: bytes_max,
@@ -114,7 +100,7 @@ pub(crate) fn begin_oversized(
             Failure::new(format!("ERR a command has at most {count_max} arguments"))
         }
         _ => {
-            let bytes_max = request_bytes_max(&parts.context);
+            let bytes_max = request_bytes_max(&connection.context);
             Failure::new(format!(
                 "ERR a command has at most {bytes_max} bytes on this node"
             ))
@@ -122,7 +108,7 @@ pub(crate) fn begin_oversized(
     };
     let skipper = RespSkipper::default();
     *dropped = Some(Box::new(Oversized { skipper, failure }));
-    Ok(skip_oversized(parts, dropped, input))
+    Ok(skip_oversized(scheduler, dropped, input))
 }
 
 /// `input` is the start of a well-formed array: its count, the length of the name, and the name.
@@ -135,7 +121,7 @@ fn is_restore(input: &[u8]) -> bool {
 
 /// Drops what has arrived of the command, and refuses it at its end.
 pub(crate) fn skip_oversized(
-    parts: &mut Parts,
+    scheduler: &mut Scheduler,
     dropped: &mut Option<Box<Oversized>>,
     input: &[u8],
 ) -> Frame {
@@ -147,11 +133,14 @@ pub(crate) fn skip_oversized(
             };
         }
         Ok(bytes) => bytes,
-        Err(error) => return refuse_malformed(&parts.connection, &mut parts.replies, error),
+        Err(error) => {
+            return refuse_malformed(&scheduler.connection, &mut scheduler.replies, error);
+        }
     };
     if let Some(ended) = dropped.take_if(|it| it.skipper.is_done()) {
-        let mark = Arguments::of_words(Vec::new(), |none| parts.open(None, none.sent, 0));
-        parts.reject(mark, ended.failure);
+        Arguments::of_words(Vec::new(), |none| {
+            reject(scheduler, None, none.sent, 0, ended.failure);
+        });
     }
     let flow = Flow::Continue;
     Frame::Taken { bytes, flow }

@@ -8,102 +8,61 @@ use kelp_state::{
 };
 use kelp_wire::RespArguments;
 
-use super::{Log, enqueue};
-use crate::ports::connections::lane::footprint::Footprint;
-use crate::ports::redis_port::answer::Answer;
+use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::request_too_large;
-use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::plan::opcodes::size_failure;
-use crate::ports::redis_port::run::parts::Parts;
 use crate::ports::redis_port::timeouts::REPLY_TIME_MAX;
 
-impl Log {
-    /// MSET key value [key value ...]: atomic for any number of keys.
-    pub(crate) fn set_all(&mut self, parts: &mut Parts, mark: Mark, arguments: RespArguments<'_>) {
-        let mut batches = Vec::new();
-        let mut batch = BatchBuilder::new();
-        let mut pairs = arguments.from(1);
-        while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
-            let put = OperationRef::put(key, value);
-            if let Some(failure) = size_failure(&put) {
-                return parts.refuse(mark, failure);
-            }
-            if batch.put(key, value, Expiry::Never).is_err() {
-                batches.extend(std::mem::take(&mut batch).finish());
-                let first = batch.put(key, value, Expiry::Never);
-                first.expect("an empty batch takes a put");
-            }
+/// MSET key value [key value ...]: atomic for any number of keys.
+pub(crate) fn puts(arguments: RespArguments<'_>) -> Result<Vec<Batch>> {
+    let mut batches = Vec::new();
+    let mut batch = BatchBuilder::new();
+    let mut pairs = arguments.from(1);
+    while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
+        if let Some(failure) = size_failure(&OperationRef::put(key, value)) {
+            return Err(failure);
         }
-        batches.extend(batch.finish());
-        self.write_batches(parts, mark, Answer::Ok, &batches);
-    }
-
-    /// DEL or UNLINK, with as many keys as one batch takes.
-    pub(crate) fn delete_all(
-        &mut self,
-        parts: &mut Parts,
-        mark: Mark,
-        arguments: RespArguments<'_>,
-    ) {
-        let mut batch = BatchBuilder::new();
-        for key in arguments.from(1) {
-            if let Some(failure) = size_failure(&OperationRef::Delete { key }) {
-                return parts.refuse(mark, failure);
-            }
-            batch.delete(key).expect("the plan has counted the keys");
+        if batch.put(key, value, Expiry::Never).is_err() {
+            batches.extend(std::mem::take(&mut batch).finish());
+            let first = batch.put(key, value, Expiry::Never);
+            first.expect("an empty batch takes a put");
         }
-        let keys = arguments.len() - 1;
-        self.write_batches(
-            parts,
-            mark,
-            Answer::Deleted { keys },
-            batch.finish().as_slice(),
-        );
     }
+    batches.extend(batch.finish());
+    Ok(batches)
+}
 
-    /// Hands checked operations to the proposer, which are executed together.
-    pub(crate) fn submit(
-        &mut self,
-        parts: &mut Parts,
-        mark: Mark,
-        operations: &[OperationRef<'_>],
-    ) {
-        let database = parts.connection.database;
-        parts.replies.clock.allow(time_for(operations));
-        let footprint = match operations {
-            [only] if self.compares_keys(&parts.lane) => Footprint::of_operation(database, only),
-            _ => Footprint::Everything,
-        };
-        enqueue(parts, mark, database, operations, footprint);
-        self.supplies.forget(footprint);
-    }
-
-    fn write_batches(
-        &mut self,
-        parts: &mut Parts,
-        mut mark: Mark,
-        answer: Answer,
-        batches: &[Batch],
-    ) {
-        let batches = batches
-            .iter()
-            .map(|batch| OperationRef::Batch(batch.borrow()));
-        let batches: Vec<_> = batches.collect();
-        let bytes = batches
-            .iter()
-            .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes() + CREDENTIAL_BYTES);
-        let bytes: usize = bytes.sum();
-        if bytes > LARGE_COMMAND_BYTES_MAX {
-            return parts.refuse(mark, request_too_large());
+/// DEL or UNLINK, with as many keys as one batch takes.
+pub(crate) fn deletes(arguments: RespArguments<'_>) -> Result<Option<Batch>> {
+    let mut batch = BatchBuilder::new();
+    for key in arguments.from(1) {
+        if let Some(failure) = size_failure(&OperationRef::Delete { key }) {
+            return Err(failure);
         }
-        mark.wait = Wait::Write(answer);
-        self.submit(parts, mark, &batches);
+        batch.delete(key).expect("the plan has counted the keys");
     }
+    Ok(batch.finish())
+}
+
+/// Fails if they are too large for one entry together.
+pub(crate) fn of_batches(batches: &[Batch]) -> Result<Vec<OperationRef<'_>>> {
+    let operations: Vec<_> = batches
+        .iter()
+        .map(|batch| OperationRef::Batch(batch.borrow()))
+        .collect();
+    let bytes = operations
+        .iter()
+        .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes() + CREDENTIAL_BYTES);
+    if bytes.sum::<usize>() > LARGE_COMMAND_BYTES_MAX {
+        return Err(request_too_large());
+    }
+    Ok(operations)
 }
 
 /// The reply timeout of an atomic write. Megabytes or tens of thousands of keys take seconds on a
 /// slow cluster, and a client that sends that much expects to wait.
-fn time_for(operations: &[OperationRef<'_>]) -> Duration {
+#[inline]
+pub(crate) fn time_for(operations: &[OperationRef<'_>]) -> Duration {
     let seconds = operations.iter().map(|operation| {
         let keys = match operation {
             OperationRef::Batch(batch) => batch.count(),

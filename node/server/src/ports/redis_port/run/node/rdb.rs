@@ -7,16 +7,16 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use futures_util::FutureExt;
+
 use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
 use kelp_redis::rdb::{Dialect, RdbOptions, RdbPiece, RdbTotals};
 
-use super::NodeCommands;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::saves::record_backup;
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::timeouts::DEADLINE;
 use crate::ports::services::backup::{BackupService, Wanted};
 
@@ -24,11 +24,16 @@ const NO_REPLICAS: &str = "ERR SYNC only serves `redis-cli --rdb` of Redis 6.2 o
 
 const HIGH_DATABASES: &str = "ERR a database from 16 on has keys, and Redis would not load them; `kelp export --format jsonl` keeps all, and `kelp export FILE.rdb --database 0-15` the others";
 
-/// What REPLCONF has set, and the file that is being sent.
+/// What REPLCONF has set.
 #[derive(Default)]
-pub(crate) struct Rdb {
+pub(crate) struct SyncOptions {
     reads_marks: bool,
     wants_only_file: bool,
+}
+
+/// The file that is being sent.
+#[derive(Default)]
+pub(crate) struct Rdb {
     /// Set while the next piece waits for the client.
     waiting: Option<Box<Transfer>>,
 }
@@ -42,7 +47,7 @@ struct Transfer {
 /// Releases the state when the transfer ends in any way.
 struct PinnedCopy(Arc<BackupService>, u64);
 
-impl Rdb {
+impl SyncOptions {
     /// REPLCONF.
     pub(crate) fn configure(&mut self, options: &[Bytes]) -> Result<Reply> {
         let (pairs, []) = options.as_chunks() else {
@@ -62,85 +67,86 @@ impl Rdb {
         }
         Ok(Reply::ok())
     }
+}
 
-    /// SYNC. All earlier commands are answered, and no later one is read.
-    pub(crate) fn start(&self, parts: &mut Parts, mark: Mark) {
-        if !(self.reads_marks && self.wants_only_file) {
-            return parts.refuse(mark, Failure::of(NO_REPLICAS));
-        }
-        let (context, actor) = (
-            Arc::clone(&parts.context),
-            parts.connection.login.gate.actor(),
-        );
-        let begun = async move {
-            record_backup(&context, actor, "sync").await?;
-            let backups = Arc::clone(&context.services.backups);
-            let begun = backups.begin(Wanted::default(), DEADLINE).await;
-            let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;
-            let copy = PinnedCopy(backups, begun.get_u64());
-            let dialect = exact_dialect(copy.survey().await?)?;
-            copy.open(dialect, false).map(|()| copy)
-        };
-        parts.alone(mark, begun, move |parts, copy| match copy {
-            Ok(copy) => {
-                let start = format!("$EOF:{}\r\n", copy.end_mark());
-                parts.replies.memory.output.append(start.as_str().into());
-                let next_piece = 0;
-                // No message may come between the pieces.
-                parts.order.begin_task(mark.slot, &parts.replies.slots);
-                wait_for_client(
-                    parts,
-                    Box::new(Transfer {
-                        mark,
-                        copy,
-                        next_piece,
-                    }),
-                );
-            }
-            Err(error) => parts.refuse(mark, error),
-        });
+/// SYNC. All earlier commands are answered, and no later one is read.
+pub(super) fn start(connection: &Connection) -> Next {
+    if !(connection.sync_options.reads_marks && connection.sync_options.wants_only_file) {
+        return Next::Refuse(Failure::of(NO_REPLICAS));
     }
-
-    /// Reads the next piece, if the output has space for it.
-    pub(crate) fn advance(&mut self, parts: &mut Parts) {
-        let Some(transfer) = self.waiting.take_if(|_| parts.replies.memory.may_serve()) else {
-            return;
+    let (context, actor) = (
+        Arc::clone(&connection.context),
+        connection.login.gate.actor(),
+    );
+    let begun = async move {
+        record_backup(&context, actor, "sync").await?;
+        let backups = Arc::clone(&context.services.backups);
+        let begun = backups.begin(Wanted::default(), DEADLINE).await;
+        let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;
+        let copy = PinnedCopy(backups, begun.get_u64());
+        let dialect = exact_dialect(copy.survey().await?)?;
+        copy.open(dialect, false).map(|()| copy)
+    };
+    Next::alone(async move {
+        let copy = match begun.await {
+            Ok(copy) => copy,
+            Err(error) => return Next::Refuse(error),
         };
-        let read = async move {
-            let PinnedCopy(backups, copy) = &transfer.copy;
-            let piece = backups.read_rdb(*copy, transfer.next_piece);
-            (piece.await.map_err(|(_, text)| text), transfer)
-        };
-        parts.spawn(read.boxed(), |parts, (piece, transfer)| match piece {
-            Ok(piece) => send_piece(parts, piece, transfer),
-            // Without its end mark, the client does not take the file as complete.
-            Err(cause) => {
-                tracing::warn!(cause, "an RDB file is not completed");
-                parts.connection.client.kill();
-            }
-        });
-    }
+        Next::then(|own, &mut mark| {
+            let start = format!("$EOF:{}\r\n", copy.end_mark());
+            own.replies.memory.output.append(start.as_str().into());
+            // No message may come between the pieces.
+            own.order.begin_task(mark.slot, &own.replies.slots);
+            let transfer = Box::new(Transfer {
+                mark,
+                copy,
+                next_piece: 0,
+            });
+            own.rdb.wait_for_client(&own.connection, transfer)
+        })
+    })
+}
 
+impl Rdb {
     /// Whether a piece waits for the client.
     pub(crate) fn is_waiting(&self) -> bool {
         self.waiting.is_some()
     }
-}
 
-fn wait_for_client(parts: &mut Parts, transfer: Box<Transfer>) {
-    parts.hand_to(|node: &mut NodeCommands, _| node.rdb.waiting = Some(transfer));
-    parts.connection.client.wake();
-}
-
-fn send_piece(parts: &mut Parts, piece: RdbPiece, mut transfer: Box<Transfer>) {
-    if let RdbPiece::Bytes(bytes) = piece {
-        parts.replies.memory.output.append(BytesMut::from(bytes));
-        transfer.next_piece += 1;
-        return wait_for_client(parts, transfer);
+    /// Reads the piece that waits. The output must have space for it.
+    pub(crate) fn read_piece(&mut self) -> (Mark, Next) {
+        let mut transfer = self.waiting.take().expect("a piece waits");
+        let mark = transfer.mark;
+        let read = async move {
+            let PinnedCopy(backups, copy) = &transfer.copy;
+            let piece = backups.read_rdb(*copy, transfer.next_piece).await;
+            Next::then(|own, _| match piece {
+                Ok(RdbPiece::Bytes(bytes)) => {
+                    own.replies.memory.output.append(BytesMut::from(bytes));
+                    transfer.next_piece += 1;
+                    own.rdb.wait_for_client(&own.connection, transfer)
+                }
+                Ok(RdbPiece::End(_)) => {
+                    own.order.end_task();
+                    own.connection.client.quit();
+                    Next::Shared(transfer.copy.end_mark().into())
+                }
+                // Without its end mark, the client does not take the file as complete.
+                Err((_, cause)) => {
+                    tracing::warn!(cause, "an RDB file is not completed");
+                    own.connection.client.kill();
+                    Next::Pending
+                }
+            })
+        };
+        (mark, Next::Spawn(Box::pin(read)))
     }
-    parts.order.end_task();
-    parts.answer_copy(transfer.mark, transfer.copy.end_mark().as_bytes());
-    parts.connection.client.quit();
+
+    fn wait_for_client(&mut self, connection: &Connection, transfer: Box<Transfer>) -> Next {
+        self.waiting = Some(transfer);
+        connection.client.wake();
+        Next::Pending
+    }
 }
 
 /// The dialect without the losses of [`Dialect::Common`]. A server that cannot read it refuses its version.

@@ -16,7 +16,6 @@ use kelp_state::GroupId;
 use kelp_state::shard::{ShardState, Target};
 
 use super::is_batched;
-use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::plan::{Place, Plan};
@@ -36,7 +35,7 @@ pub enum RespOrder {
     Slot,
 }
 
-pub(super) struct Lanes {
+pub(crate) struct Lanes {
     /// It stays while lanes are open, so that a slot is in only one of them.
     shards: Arc<ShardState>,
     /// The slot after the last ordered command.
@@ -109,16 +108,9 @@ impl Lanes {
     }
 
     /// Stops the lane in which the command in `slot` has failed.
-    pub(super) fn stop(
-        &mut self,
-        context: &RedisContext,
-        replies: &Replies,
-        pass: &mut Pass,
-        lane: GroupId,
-        slot: u64,
-    ) {
+    pub(super) fn stop(&mut self, replies: &Replies, now: Monotonic, lane: GroupId, slot: u64) {
         self.failed
-            .fail(slot, pass.now(context), |slot| replies.slots.is_last(slot));
+            .fail(slot, now, |slot| replies.slots.is_last(slot));
         if !self.stopped.contains(&lane) {
             self.stopped.push(lane);
         }
@@ -133,14 +125,8 @@ impl Lanes {
     /// Records the refusal of such a command. A client that never pauses is closed once the shards are back.
     pub(super) fn note_refusal(&mut self, connection: &Connection, pass: &mut Pass) {
         let has_no_pause = self.failed.note_refusal(pass.now(&connection.context));
-        let is_back = |lane: &GroupId| {
-            connection
-                .context
-                .services
-                .relay
-                .down_since(*lane, Service::Redis)
-                .is_none()
-        };
+        let relay = &connection.context.services.relay;
+        let is_back = |lane: &GroupId| relay.down_since(*lane, Service::Redis).is_none();
         if has_no_pause && self.stopped.iter().any(is_back) {
             connection.client.quit();
         }

@@ -5,10 +5,9 @@ use kelp_wire::RespArguments;
 
 use crate::ports::failure::PORT_ERROR;
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::relay::preamble::{self, Preamble};
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::run::Next;
 
 /// Takes the [`Preamble`] of another node, which has no reply. Returns false for any other command.
 #[cold]
@@ -32,10 +31,8 @@ pub(crate) fn take_preamble(
 }
 
 /// Ends a numbered round at a command of another shard. Nothing behind it has been parsed.
-pub(super) fn turn_back(parts: &mut Parts, mark: Mark, target: Target) {
-    parts.connection.client.quit();
-    parts.answer_copy(
-        mark,
-        &[&[PORT_ERROR], target.to_string().as_bytes(), b"\r\n"].concat(),
-    );
+pub(super) fn turn_back(connection: &Connection, target: Target) -> Next {
+    connection.client.quit();
+    let reply = [&[PORT_ERROR], target.to_string().as_bytes(), b"\r\n"].concat();
+    Next::Shared(reply.into())
 }

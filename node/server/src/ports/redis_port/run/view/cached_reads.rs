@@ -14,8 +14,8 @@ use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::login::Login;
+use crate::ports::redis_port::pass::{TURN_WORK_MAX, TimeSlice};
 use crate::ports::redis_port::replies::Replies;
-use crate::ports::redis_port::run::parts::{TURN_WORK_MAX, TimeSlice};
 
 /// The work that a read which has failed here counts as, unless it has used its whole budget.
 const FAILED_WORK: u64 = TURN_WORK_MAX / 16;

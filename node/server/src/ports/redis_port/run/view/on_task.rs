@@ -14,70 +14,56 @@ use kelp_redis::{Lookups, Reply, Request};
 use kelp_state::{NotCached, StateError, StateView};
 use kelp_wire::RespEncoder;
 
-use super::cached_reads::{CachedReads, LoadedArguments, Site};
-use super::served;
+use super::cached_reads::Site;
+use super::{View, served};
 use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::disk_read::ReadClass;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::connection::Connection;
+use crate::ports::redis_port::connection::login::Login;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::pass::{Pass, TURN_WORK_MAX, TimeSlice};
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value};
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::replies::recorder::Finished;
+use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::incoming::Incoming;
-use crate::ports::redis_port::run::parts::{Parts, TURN_WORK_MAX};
 
 /// The work of a GET besides its reply, as its handler would be charged.
 const GET_WORK: u64 = 400;
 
-pub(super) struct TaskReader {
-    pub(super) cached_reads: CachedReads,
-    loaded: LoadedArguments,
-}
-
 /// What has become of a read on the connection's task.
 pub(super) enum Attempt {
-    Answered,
+    Answered(Next),
     /// It has met a key whose deadline has passed.
     Overdue,
     NeedsThread(ReadClass),
 }
 
-impl TaskReader {
-    pub(super) fn new(context: &RedisContext) -> Self {
-        Self {
-            cached_reads: CachedReads::new(context),
-            loaded: LoadedArguments::default(),
-        }
-    }
-
+impl View {
     /// Returns whether it has answered a read without a reply slot. If not, nothing has happened.
     #[inline]
-    pub(super) fn answer_while_parsed(
+    pub(crate) fn answer_while_parsed(
         &mut self,
-        parts: &mut Parts,
+        connection: &mut Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
         reading: Reading,
         incoming: &Incoming<'_, '_>,
     ) -> bool {
         let is_answered = match reading {
             Reading::Get => {
-                needs_no_slot(&mut parts.connection, &mut parts.replies, &mut parts.pass)
-                    && append_value(parts, incoming.arguments.first())
+                needs_no_slot(connection, replies, pass)
+                    && append_value(connection, replies, pass, incoming.arguments.first())
             }
-            Reading::Handler => self.append_reply(parts, incoming),
+            Reading::Handler => self.append_reply(connection, replies, pass, incoming),
             Reading::Size | Reading::Keys | Reading::Scan => false,
         };
         if is_answered {
-            count_answered(
-                &parts.context,
-                &mut parts.replies,
-                &mut parts.pass,
-                incoming.command,
-            );
+            count_answered(&connection.context, replies, pass, incoming.command);
         }
         is_answered
     }
@@ -87,20 +73,21 @@ impl TaskReader {
     #[inline]
     pub(super) fn answer(
         &mut self,
-        parts: &mut Parts,
-        mark: Mark,
+        login: &Login,
+        replies: &mut Replies,
+        time_slice: &mut TimeSlice,
+        mark: &Mark,
         read: &mut Read,
         view: &StateView,
     ) -> Attempt {
         match read {
             Read::Get(database, key) => {
                 if let Some(reply) = cached_value(view, *database, key)
-                    && parts.replies.has_memory_for(&reply)
+                    && replies.has_memory_for(&reply)
                 {
-                    parts.replies.recorder.activity.lookups +=
+                    replies.recorder.activity.lookups +=
                         Lookups::one(!matches!(reply, Reply::Null));
-                    parts.answer(mark, Ok(reply));
-                    return Attempt::Answered;
+                    return Attempt::Answered(Next::Reply(reply));
                 }
                 let call = Arc::new(Call {
                     database: *database,
@@ -108,15 +95,17 @@ impl TaskReader {
                         vec!["get".into(), std::mem::take(key)],
                         mark.version,
                     ),
-                    credential: parts.connection.login.gate.actor().credential,
+                    credential: login.gate.actor().credential,
                     number: None,
                 });
-                let attempt = self.answer_request(parts, mark, &call, view);
+                let attempt = self.answer_request(login, replies, time_slice, mark, &call, view);
                 *read = Read::Request(call);
                 attempt
             }
-            Read::Request(call) => self.answer_request(parts, mark, call, view),
-            Read::Scan(database, job) => answer_scan(parts, mark, *database, job, view),
+            Read::Request(call) => {
+                self.answer_request(login, replies, time_slice, mark, call, view)
+            }
+            Read::Scan(database, job) => answer_scan(login, replies, mark, *database, job, view),
             Read::Keys(..) => Attempt::NeedsThread(ReadClass::Walk),
             Read::Size(_) => Attempt::NeedsThread(ReadClass::Unknown),
         }
@@ -124,31 +113,37 @@ impl TaskReader {
 
     /// Like [`append_value`], with the command's handler.
     #[inline(never)]
-    fn append_reply(&mut self, parts: &mut Parts, incoming: &Incoming<'_, '_>) -> bool {
+    fn append_reply(
+        &mut self,
+        connection: &mut Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
+        incoming: &Incoming<'_, '_>,
+    ) -> bool {
         // A longer command would exceed the budget, and is not worth a copy.
         let is_short = (incoming.bytes as u64) < TURN_WORK_MAX / 8;
         if !(is_short
             && incoming.command.has(Flag::ReadOnly)
-            && needs_no_slot(&mut parts.connection, &mut parts.replies, &mut parts.pass))
+            && needs_no_slot(connection, replies, pass))
         {
             return false;
         }
-        let Some(view) = parts.pass.view() else {
+        let Some(view) = &pass.view else {
             return false;
         };
         let site = Site {
             view,
-            slot: parts.replies.slots.next_reply(),
-            database: parts.connection.database,
+            slot: replies.slots.next_reply(),
+            database: connection.database,
             trial: None,
         };
         let arguments = self.loaded.load(incoming.arguments, incoming.bytes);
         let is_appended = self.cached_reads.append_reply(
             &site,
-            (incoming.command, arguments, parts.connection.version),
-            &parts.connection.login,
-            &mut parts.time_slice,
-            &mut parts.replies,
+            (incoming.command, arguments, connection.version),
+            &connection.login,
+            &mut pass.time_slice,
+            replies,
         );
         self.loaded.unload(incoming.bytes);
         is_appended
@@ -156,8 +151,10 @@ impl TaskReader {
 
     fn answer_request(
         &mut self,
-        parts: &mut Parts,
-        mark: Mark,
+        login: &Login,
+        replies: &mut Replies,
+        time_slice: &mut TimeSlice,
+        mark: &Mark,
         call: &Call,
         view: &StateView,
     ) -> Attempt {
@@ -167,10 +164,10 @@ impl TaskReader {
             database: call.database,
             trial: None,
         };
-        let (login, slots) = (&parts.connection.login, &parts.replies.slots);
+
         // The next reply is encoded straight into the output.
-        if mark.slot == slots.next_reply()
-            && !slots.is_silent(mark.slot)
+        if mark.slot == replies.slots.next_reply()
+            && !replies.slots.is_silent(mark.slot)
             && let Some(command) = mark.command
             && command.route == Route::View
             && command.has(Flag::ReadOnly)
@@ -178,22 +175,20 @@ impl TaskReader {
                 &site,
                 (command, &call.request.commands[0], mark.version),
                 login,
-                &mut parts.time_slice,
-                &mut parts.replies,
+                time_slice,
+                replies,
             )
         {
-            parts.answer_copy(mark, &[]);
-            return Attempt::Answered;
+            return Attempt::Answered(Next::Finish);
         }
         match self
             .cached_reads
-            .execute(site, login, &mut parts.time_slice, &call.request)
+            .execute(site, login, time_slice, &call.request)
         {
             Ok(outcome) if outcome.saw_overdue => Attempt::Overdue,
-            Ok(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
-                parts.replies.recorder.activity.lookups += self.cached_reads.lookups;
-                parts.answer(mark, Ok(outcome.reply));
-                Attempt::Answered
+            Ok(outcome) if replies.has_memory_for(&outcome.reply) => {
+                replies.recorder.activity.lookups += self.cached_reads.lookups;
+                Attempt::Answered(Next::Reply(outcome.reply))
             }
             Err(NotCached::TooLong) if !mark.command.is_some_and(Command::is_get) => {
                 Attempt::NeedsThread(ReadClass::Long)
@@ -204,24 +199,20 @@ impl TaskReader {
 }
 
 fn answer_scan(
-    parts: &mut Parts,
-    mark: Mark,
+    login: &Login,
+    replies: &Replies,
+    mark: &Mark,
     database: u8,
     job: &ScanJob,
     view: &StateView,
 ) -> Attempt {
-    let (rights, mut reply) = (parts.connection.login.checked_rights(), BytesMut::new());
+    let (rights, mut reply) = (login.checked_rights(), BytesMut::new());
     let mut encoder = RespEncoder::new(&mut reply, mark.version);
     let result = job.serve(database, view, rights, Access::Memory, &mut encoder);
     match result.transpose() {
         Some(Err(StateError::Overdue)) => Attempt::Overdue,
-        Some(result) if reply.len() <= parts.replies.memory.reply_bytes_free() => {
-            served(
-                parts,
-                mark,
-                result.map(|status| ServedRead { status, reply }),
-            );
-            Attempt::Answered
+        Some(result) if reply.len() <= replies.memory.reply_bytes_free() => {
+            Attempt::Answered(served(result.map(|status| ServedRead { status, reply })))
         }
         _ => Attempt::NeedsThread(ReadClass::Unknown),
     }
@@ -229,18 +220,23 @@ fn answer_scan(
 
 /// Appends the reply to a GET to the output, and returns true, if its value is in memory.
 #[inline]
-fn append_value(parts: &mut Parts, key: &[u8]) -> bool {
-    let (view, database) = (parts.pass.view(), parts.connection.database);
+fn append_value(
+    connection: &Connection,
+    replies: &mut Replies,
+    pass: &mut Pass,
+    key: &[u8],
+) -> bool {
+    let (view, database) = (pass.view.as_ref(), connection.database);
     let Some(reply) = view.and_then(|view| cached_value(view, database, key)) else {
         return false;
     };
-    parts.time_slice.add(GET_WORK);
-    let replies = &mut parts.replies;
+    pass.time_slice.add(GET_WORK);
+
     if !replies.has_memory_for(&reply) {
         return false;
     }
     replies.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
-    reply.encode_into(parts.connection.version, &mut replies.memory.output.bytes);
+    reply.encode_into(connection.version, &mut replies.memory.output.bytes);
     true
 }
 
@@ -264,14 +260,14 @@ pub(super) fn take_view(
 ) -> bool {
     // A view must be newer than the registration of the keys that a client tracks.
     !connection.recipient.tracking.is_on()
-        && (pass.view().is_some() || take_new_view(connection, replies, pass))
+        && (pass.view.is_some() || take_new_view(connection, replies, pass))
 }
 
 #[inline(never)]
 fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut Pass) -> bool {
     let has_slots = pass.take_view(&connection.context);
     // Later commands use the view too, so the table is followed even if the slots have changed.
-    pass.view().is_some() && !connection.follow_table(replies) && has_slots
+    pass.view.is_some() && !connection.follow_table(replies) && has_slots
 }
 
 /// Accounts for a read that has no slot, and whose reply is in the output.

@@ -8,16 +8,16 @@ use kelp_state::StateView;
 use kelp_wire::{RespEncoder, Status};
 
 use crate::ports::connections::disk_read::{ReadClass, ReadLimit};
-use crate::ports::connections::lane::Lane;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::read::{Access, Read, keys};
+use crate::ports::redis_port::scheduler::CommandLane;
 
 /// Takes the read that the lane has just returned, and that the connection's task could not answer.
 #[inline(never)]
 pub(super) fn start(
-    lane: &mut Lane<Mark, Read>,
+    lane: &mut CommandLane,
     connection: &Connection,
     class: ReadClass,
     ready: (Mark, Read, Arc<StateView>),

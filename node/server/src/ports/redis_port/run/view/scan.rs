@@ -5,63 +5,56 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
 use kelp_raft::{PeerBus, PeerClass};
-use kelp_wire::RespEncoder;
+use kelp_wire::{RespEncoder, RespVersion};
 
-use super::read;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::cursors::{self, Cursor};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::clients::Client;
 use crate::ports::redis_port::node::cluster::division::{OUTDATED, agreed, listed_slots};
 use crate::ports::redis_port::node::cluster::topology::served_slots;
 use crate::ports::redis_port::read::{KeyFilter, Read, ScanJob};
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::run::Next;
 use crate::ports::relay::Spread;
 
 /// Timeout of a cursor lookup on another node. The scan then restarts.
 const CURSOR_DEADLINE: Duration = Duration::from_secs(1);
 
 /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
-pub(crate) fn scan(parts: &mut Parts, mark: Mark, arguments: &[Bytes]) {
-    let (cursor, mut job) = match scan_options(&parts.context, arguments) {
-        Ok((cursor, job)) if parts.connection.is_cluster() => {
-            return scan_own_slots(parts, mark, cursor, job);
+pub(crate) fn scan(connection: &Connection, arguments: &[Bytes]) -> Next {
+    let database = connection.database;
+    let (cursor, mut job) = match scan_options(&connection.context, arguments) {
+        Ok((cursor, job)) if connection.is_cluster() => {
+            return scan_own_slots(connection, cursor, job);
         }
-        Ok((0, job)) => return read(parts, mark, Read::Scan(parts.connection.database, job)),
+        Ok((0, job)) => return Next::Read(Read::Scan(database, job)),
         Ok(options) => options,
-        Err(error) => return parts.answer(mark, Err(error)),
+        Err(error) => return Next::Fail(error),
     };
-    let last = last_key(
-        Arc::clone(&parts.context),
-        parts.connection.database,
-        Cursor::from_number(cursor),
-    );
-    parts.alone(mark, last, move |parts, last| {
-        job.filter.after = last;
-        read(parts, mark, Read::Scan(parts.connection.database, job));
-    });
+    let context = Arc::clone(&connection.context);
+    Next::alone(async move {
+        job.filter.after = last_key(context, database, Cursor::from_number(cursor)).await;
+        Next::then(|scheduler, _| Next::Read(Read::Scan(scheduler.connection.database, job)))
+    })
 }
 
 /// Like `scan`, on the cluster-mode port.
-fn scan_own_slots(parts: &mut Parts, mark: Mark, cursor: u64, mut job: Box<ScanJob>) {
-    let (context, client) = (
-        Arc::clone(&parts.context),
-        Arc::clone(&parts.connection.client),
-    );
+fn scan_own_slots(connection: &Connection, cursor: u64, mut job: Box<ScanJob>) -> Next {
+    let (context, client) = connection.handles();
     let cursor = (cursor != 0).then(|| Cursor::from_number(cursor));
-    let work = async move {
-        job.filter.slots = Some(scanned_slots(&context, &client, cursor).await?);
+    Next::alone(async move {
+        match scanned_slots(&context, &client, cursor).await {
+            Ok(slots) => job.filter.slots = Some(slots),
+            Err(error) => return Next::Refuse(error),
+        }
         if let Some(cursor) = cursor {
             job.filter.after = last_key(context, 0, cursor).await;
         }
-        Ok(job)
-    };
-    parts.alone(mark, work, move |parts, job| match job {
-        Ok(job) => read(parts, mark, Read::Scan(0, job)),
-        Err(error) => parts.refuse(mark, error),
-    });
+        Next::Read(Read::Scan(0, job))
+    })
 }
 
 /// A scan keeps the slots that it began with, so that it adds up with those of the other nodes.
@@ -84,15 +77,13 @@ async fn scanned_slots(
 
 /// Like `scan`, with a page from each shard.
 pub(crate) fn scan_all_shards(
-    parts: &mut Parts,
-    mark: Mark,
+    connection: &Connection,
+    version: RespVersion,
     spread: Spread,
     mut arguments: Vec<Bytes>,
-) {
-    let (context, options) = (
-        Arc::clone(&parts.context),
-        scan_options(&parts.context, &arguments),
-    );
+) -> Next {
+    let context = Arc::clone(&connection.context);
+    let options = scan_options(&context, &arguments);
     let work = async move {
         let (cursor, job) = options?;
         arguments[1] = match cursor {
@@ -102,13 +93,10 @@ pub(crate) fn scan_all_shards(
                 .unwrap_or_default(),
         };
         let (page, mut reply) = (spread.scan(&arguments).await?, BytesMut::new());
-        job.put_reply(0, page, &mut RespEncoder::new(&mut reply, mark.version));
+        job.put_reply(0, page, &mut RespEncoder::new(&mut reply, version));
         Ok(reply)
     };
-    parts.alone(mark, work, move |parts, result| match result {
-        Ok(reply) => parts.answer_read(mark, reply),
-        Err(error) => parts.refuse(mark, error),
-    });
+    Next::alone(work.map(|result| result.map_or_else(Next::Refuse, Next::EncodedRead)))
 }
 
 fn scan_options(context: &RedisContext, arguments: &[Bytes]) -> Result<(u64, Box<ScanJob>)> {

@@ -12,78 +12,82 @@
 
 use std::sync::Arc;
 
-use kelp_state::StateView;
-
 use super::View;
 use super::cached_reads::Site;
 use super::on_task::take_view;
-use crate::ports::failure::Result;
+use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, needs_proposal};
 use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::run::parts::Parts;
+use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::replies::Replies;
+use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::task::{propose_alone, try_on_view};
 
 impl View {
-    pub(crate) fn run_script(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-        if !parts.context.runs_scripts_on_tasks {
-            return try_on_view(parts, mark, call);
+    pub(crate) fn run_script(
+        &mut self,
+        connection: &mut Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
+        mark: &Mark,
+        call: Arc<Call>,
+    ) -> Next {
+        if !connection.context.runs_scripts_on_tasks {
+            return try_on_view(connection, call);
         }
-        if parts.replies.slots.next_reply() == mark.slot
-            && take_view(&mut parts.connection, &mut parts.replies, &mut parts.pass)
-        {
-            return self.run_on_pass_view(parts, mark, call);
+        if replies.slots.next_reply() == mark.slot && take_view(connection, replies, pass) {
+            return self.run_on_pass_view(connection, replies, pass, mark, call);
         }
-        let (context, arrived) = (Arc::clone(&parts.context), parts.pass.arrived());
-        let view = async move { context.view().await };
-        parts.alone(
-            mark,
-            view,
-            move |parts, view: Result<StateView>| match view {
-                Ok(view) => {
-                    parts.pass.share_view(view, arrived);
-                    parts.connection.follow_table(&mut parts.replies);
-                    parts.hand_to(move |own: &mut Self, parts| {
-                        own.run_on_pass_view(parts, mark, call);
-                    });
-                }
-                Err(error) => parts.answer(mark, Err(error)),
-            },
-        );
+        let (context, arrived) = (Arc::clone(&connection.context), pass.arrived());
+        Next::alone(async move {
+            let view = match context.view().await {
+                Ok(view) => view,
+                Err(failure) => return Next::Fail(failure),
+            };
+            Next::then(move |own, mark| {
+                let (connection, replies) = (&mut own.connection, &mut own.replies);
+                own.pass.share_view(view, arrived);
+                connection.follow_table(replies);
+                own.view
+                    .run_on_pass_view(connection, replies, &mut own.pass, mark, call)
+            })
+        })
     }
 
-    fn run_on_pass_view(&mut self, parts: &mut Parts, mark: Mark, call: Arc<Call>) {
-        let settings = parts.facts().settings;
-        let trial = Some((settings, &**parts.context.replica().raft.slot_guard()));
-        let outcome = parts.pass.view().and_then(|view| {
+    fn run_on_pass_view(
+        &mut self,
+        connection: &Connection,
+        replies: &mut Replies,
+        pass: &mut Pass,
+        mark: &Mark,
+        call: Arc<Call>,
+    ) -> Next {
+        let (context, login) = (&connection.context, &connection.login);
+        let settings = pass.facts(context).settings;
+        let trial = Some((settings, &**context.replica().raft.slot_guard()));
+        let outcome = pass.view.as_ref().map(|view| {
             let site = Site {
                 view,
                 slot: mark.slot,
                 database: call.database,
                 trial,
             };
-            self.reader
-                .cached_reads
-                .execute(
-                    site,
-                    &parts.connection.login,
-                    &mut parts.time_slice,
-                    &call.request,
-                )
-                .ok()
+            self.cached_reads
+                .execute(site, login, &mut pass.time_slice, &call.request)
         });
         match outcome {
-            Some(outcome) if needs_proposal(&outcome) => {
+            Some(Ok(outcome)) if needs_proposal(&outcome) => {
                 if outcome.has_changed_data {
-                    parts.context.writing_scripts.add(&call);
+                    context.writing_scripts.add(&call);
                 }
-                propose_alone(parts, mark, call);
+                propose_alone(connection, call)
             }
-            Some(outcome) if parts.replies.has_memory_for(&outcome.reply) => {
-                parts.replies.recorder.activity.lookups += self.reader.cached_reads.lookups;
-                parts.context.port.access.log_script_refusals(&outcome);
-                parts.answer(mark, Ok(outcome.reply));
+            Some(Ok(outcome)) if replies.has_memory_for(&outcome.reply) => {
+                replies.recorder.activity.lookups += self.cached_reads.lookups;
+                context.port.access.log_script_refusals(&outcome);
+                Next::Reply(outcome.reply)
             }
-            _ => try_on_view(parts, mark, call),
+            _ => try_on_view(connection, call),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Turns the results of commands into replies, and decides what a failure does to its connection.
+//! Writes the replies that [`Next`] describes, and decides what a failure does to its connection.
 //!
 //! With `resp_outage = "reconnect"`, "not executed" becomes `LOADING`, or `CLUSTERDOWN` on the
 //! cluster-mode port, and "unknown" closes the connection after the earlier replies. The commands
@@ -9,17 +9,17 @@ use kelp_redis::Reply;
 use kelp_redis::command::{Command, Group};
 use kelp_wire::{RespEncoder, RespLimits, Status};
 
-use super::Parts;
+use super::Scheduler;
 use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::Shortage;
-use crate::ports::failure::{Effect, Failure, PORT_ERROR, Result};
+use crate::ports::failure::{Effect, Failure, PORT_ERROR};
 use crate::ports::redis_port::answer::{Answer, put_outcome, write_failure};
 use crate::ports::redis_port::execute::Executed;
 use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::pops::is_isolated;
-use crate::ports::redis_port::run::relay::Relay;
+use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::transaction::WATCH;
 use crate::ports::redis_port::state::is_plain_read;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -32,8 +32,8 @@ const SHORT_REPLY_BYTES: usize = 1 << 10;
 
 const BEHIND: &str = "an earlier command of this pipeline has failed; not executed";
 
-impl Parts {
-    pub(crate) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
+impl Scheduler {
+    pub(super) fn written(&mut self, mark: &Mark, answer: Answer, outcome: &WriteOutcome) {
         match (write_failure(answer, outcome, &self.context.port), outcome) {
             (Some(failure), WriteOutcome::NotExecuted(_)) => self.refuse(mark, failure),
             (Some(failure), _) => self.fail(mark, failure),
@@ -43,19 +43,17 @@ impl Parts {
         }
     }
 
-    /// Replies to a command that was executed.
-    pub(crate) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
-        match result {
-            Ok(reply @ Reply::Error(_)) => self.answer_copy(mark, &reply.encode(mark.version)),
-            Ok(reply) => self.append(mark, CommandResult::Success, |out| {
-                reply.encode_into(mark.version, out);
-            }),
-            Err(failure) => self.fail(mark, failure),
+    pub(super) fn answer(&mut self, mark: &Mark, reply: &Reply) {
+        if matches!(reply, Reply::Error(_)) {
+            return self.answer_copy(mark, &reply.encode(mark.version));
         }
+        self.append(mark, CommandResult::Success, |out| {
+            reply.encode_into(mark.version, out);
+        });
     }
 
     /// Like `answer`, with a short reply that is already encoded.
-    pub(crate) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
+    pub(super) fn answer_copy(&mut self, mark: &Mark, reply: &[u8]) {
         if reply.starts_with(b"-")
             && let Some(failure) = failure_in(mark, reply)
         {
@@ -66,16 +64,7 @@ impl Parts {
         });
     }
 
-    /// Like `answer_encoded`, for work that can fail.
-    pub(crate) fn answer_work(&mut self, mark: Mark, result: Result<BytesMut>) {
-        match result {
-            Ok(reply) => self.answer_encoded(mark, reply),
-            Err(failure) => self.fail(mark, failure),
-        }
-    }
-
-    /// Like `answer_encoded`, without an allocation for a short reply.
-    pub(crate) fn answer_shared(&mut self, mark: Mark, reply: Bytes) {
+    pub(super) fn answer_shared(&mut self, mark: &Mark, reply: Bytes) {
         if reply.len() <= SHORT_REPLY_BYTES {
             self.answer_copy(mark, &reply);
         } else {
@@ -83,8 +72,7 @@ impl Parts {
         }
     }
 
-    /// Like `answer_copy`, for a reply that may be long.
-    pub(crate) fn answer_encoded(&mut self, mark: Mark, reply: BytesMut) {
+    pub(super) fn answer_encoded(&mut self, mark: &Mark, reply: BytesMut) {
         let unsent = self.replies.memory.output.len() + self.replies.slots.bytes() + reply.len();
         if reply.len() > SHORT_REPLY_BYTES
             && unsent > SMALL_REPLY_BYTES
@@ -97,19 +85,17 @@ impl Parts {
         self.answer_reserved(mark, reply);
     }
 
-    /// Like `answer_copy`, for a reply whose memory was reserved.
-    pub(crate) fn answer_reserved(&mut self, mark: Mark, reply: BytesMut) {
+    pub(super) fn answer_reserved(&mut self, mark: &Mark, reply: BytesMut) {
         if reply.starts_with(b"-") {
             return self.answer_copy(mark, &reply);
         }
         self.replies
             .slots
             .answer_with(mark.slot, &mut self.replies.memory.output, reply);
-        self.finished(&mark, CommandResult::Success);
+        self.finished(mark, CommandResult::Success);
     }
 
-    /// Like `answer_encoded`, for a command that has changed nothing and can still be refused.
-    pub(crate) fn answer_read(&mut self, mark: Mark, reply: BytesMut) {
+    pub(super) fn answer_read(&mut self, mark: &Mark, reply: BytesMut) {
         let is_short = reply.len() <= USUAL_REPLY_BYTES || self.replies.memory.has_budget();
         if is_short && reply.len() <= self.replies.memory.reply_bytes_free() {
             self.answer_reserved(mark, reply);
@@ -119,34 +105,23 @@ impl Parts {
         }
     }
 
-    /// Replies with the result of work outside the lane.
-    pub(crate) fn executed(&mut self, mark: Mark, result: Result<Executed>) {
-        match result {
-            Ok(Executed {
-                reply,
-                position: Some((_, revision)),
-                ..
-            }) => {
-                self.connection.recipient.tracking.note_own_write(revision);
-                self.answer_encoded(mark, reply.into());
-            }
-            Ok(Executed { reply, .. }) => self.answer_read(mark, reply.into()),
-            Err(error) => self.answer(mark, Err(error)),
-        }
+    pub(super) fn executed(&mut self, mark: &Mark, executed: Executed) {
+        let Some((_, revision)) = executed.position else {
+            return self.answer_read(mark, executed.reply.into());
+        };
+        self.connection.recipient.tracking.note_own_write(revision);
+        self.answer_encoded(mark, executed.reply.into());
     }
 
-    /// Replies to a command that was not executed.
-    pub(crate) fn refuse(&mut self, mark: Mark, failure: Failure) {
+    pub(super) fn refuse(&mut self, mark: &Mark, failure: Failure) {
         self.report(mark, failure, CommandResult::Refusal);
     }
 
-    /// Replies to a command that has started.
-    pub(crate) fn fail(&mut self, mark: Mark, failure: Failure) {
+    pub(super) fn fail(&mut self, mark: &Mark, failure: Failure) {
         self.report(mark, failure, CommandResult::Failure);
     }
 
-    /// Refuses a command, and with it an open transaction.
-    pub(crate) fn reject(&mut self, mark: Mark, mut error: Failure) {
+    pub(crate) fn reject(&mut self, mark: &Mark, mut error: Failure) {
         self.connection.transaction.note_refusal();
         if self.connection.hops > 0 {
             self.connection.transaction.note_cause(&error);
@@ -160,22 +135,6 @@ impl Parts {
             self.connection.fail_watch();
         }
         self.refuse(mark, error);
-    }
-
-    pub(crate) fn closing_message(&mut self, failure: Failure) {
-        self.replies.closing_message(&self.context, failure);
-    }
-
-    /// Closes once the earlier replies are sent.
-    pub(crate) fn close_unanswered(&mut self, mark: Mark) {
-        self.connection.client.quit();
-        self.answer_copy(mark, &[]);
-    }
-
-    /// Takes no more commands, and closes without the replies from `slot` on.
-    pub(crate) fn close_at(&mut self, slot: u64) {
-        self.connection.client.quit();
-        self.replies.slots.close_at(slot);
     }
 
     /// Counts a failure if the node has closed the connection on a waiting command because it cannot
@@ -194,13 +153,10 @@ impl Parts {
     /// Lets commands run again if the input that has just begun is no part of the failed pipeline.
     #[inline]
     pub(crate) fn end_failed_pipeline(&mut self) {
-        if self.replies.pipeline.has_failed()
-            && self.replies.slots.len() == 0
-            && self.replies.memory.output.is_empty()
-            && self
-                .replies
-                .pipeline
-                .end(self.context.port.clock.monotonic())
+        let (replies, clock) = (&mut self.replies, &self.context.port.clock);
+        if replies.pipeline.has_failed()
+            && replies.is_drained()
+            && replies.pipeline.end(clock.monotonic())
         {
             self.lane.mailbox().resume();
         }
@@ -209,56 +165,53 @@ impl Parts {
     /// Whether a command runs although an earlier one has failed.
     #[cold]
     pub(crate) fn passes_failure(&mut self, command: Option<&Command>) -> bool {
-        let now = self.now();
+        let now = self.pass.now(&self.context);
         is_plain_read(command) && self.replies.pipeline.admits_read(now)
     }
 
     /// The failure of a command behind one that has failed. A client that does not pause is closed.
     pub(crate) fn behind_failure(&mut self) -> Failure {
-        let now = self.now();
+        let now = self.pass.now(&self.context);
         if self.replies.pipeline.note_refusal(now) && !self.lane.replica().leadership.is_lost() {
             self.connection.client.quit();
         }
         let failure = Failure::unavailable(BEHIND);
         if self.context.outage.reconnects() {
-            self.stalled(failure)
+            self.connection.stalled(failure)
         } else {
             failure
         }
     }
 
-    /// What a Redis that cannot serve says on this port, in place of a failure without effect.
-    pub(crate) fn stalled(&self, failure: Failure) -> Failure {
-        if self.connection.is_cluster() {
-            failure.into_cluster_down()
-        } else {
-            failure.into_loading()
-        }
-    }
-
     /// Refuses a command behind a lane that has failed. One that `is_ordered` stops all later ones.
-    pub(crate) fn refuse_behind_lane(&mut self, mark: Mark, is_ordered: bool) {
+    pub(crate) fn refuse_behind_lane(&mut self, mark: &Mark, is_ordered: bool) {
         if is_ordered {
             self.stop_pipeline(mark);
         }
-        self.reject(mark, self.stalled(Failure::unavailable(BEHIND)));
+        self.reject(mark, self.connection.stalled(Failure::unavailable(BEHIND)));
     }
 
+    /// Refuses a command that has waited for its turn behind one that has failed.
     pub(crate) fn refuse_behind_failure(&mut self, mut mark: Mark) {
         let failure = self.behind_failure();
         mark.is_major = false;
-        self.reject(mark, failure);
+        self.reject(&mark, failure);
     }
 
     /// Every failure of a command ends here.
     #[cold]
-    fn report(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
+    fn report(&mut self, mark: &Mark, failure: Failure, result: CommandResult) {
         if let Some(popped) = self.replies.slots.undelivered_mut().remove(mark.slot) {
             popped.put_back(&self.context);
         }
         match (failure.effect, self.context.outage.reconnects()) {
             (Effect::Moved(target), _) => {
-                self.hand_to(move |relay: &mut Relay, parts| relay.redirect(parts, mark, target));
+                let redirect = Next::then(move |own, mark| {
+                    let (connection, order) = (&mut own.connection, &mut own.order);
+                    own.relay
+                        .redirect(connection, order, &own.replies, mark, target)
+                });
+                self.defer(mark, redirect);
             }
             (Effect::Unknown | Effect::Executed, false) if mark.is_relayed => {
                 // A later write could pass it through another node of that shard.
@@ -267,12 +220,12 @@ impl Parts {
             }
             (Effect::Unknown, false)
                 if mark.kind == RequestKind::Write
-                    && self.facts().slots.is_some()
+                    && self.pass.facts(&self.context).slots.is_some()
                     && !self.connection.is_cluster() =>
             {
                 // A later write could pass it in another shard.
                 self.connection.client.quit();
-                let now = self.now();
+                let now = self.pass.now(&self.context);
                 self.replies.pipeline.fail(mark.slot, now, |_| false);
                 self.append_error(mark, failure, result);
             }
@@ -283,19 +236,21 @@ impl Parts {
                 // After CLIENT REPLY OFF, the client would not learn that its next commands are refused.
                 let is_heard = self.replies.slots.is_on();
                 if effect == Effect::NotExecuted && is_heard && !self.may_be_overtaken(mark) {
-                    return self.append_error(mark, self.stalled(failure), CommandResult::Refusal);
+                    let stalled = self.connection.stalled(failure);
+                    return self.append_error(mark, stalled, CommandResult::Refusal);
                 }
                 // Its slot stays open, or the client would take a later reply for this one.
-                self.close_at(mark.slot);
+                self.connection.client.quit();
+                self.replies.slots.close_at(mark.slot);
                 self.context.metrics.count_cause(failure.cause());
-                self.finished(&mark, CommandResult::Failure);
+                self.finished(mark, CommandResult::Failure);
             }
         }
     }
 
     /// Times out all commands in flight, so that those that were not sent never are.
-    fn stop_pipeline(&mut self, mark: Mark) {
-        let now = self.now();
+    fn stop_pipeline(&mut self, mark: &Mark) {
+        let now = self.pass.now(&self.context);
         let (pipeline, slots) = (&mut self.replies.pipeline, &self.replies.slots);
         let (is_first, is_last) = (!pipeline.has_failed(), |slot| slots.is_last(slot));
         // A shard that is down must not stop the reads of the others.
@@ -313,7 +268,7 @@ impl Parts {
 
     /// Whether a later write was executed, or may be. A write does not wait for the reply to a read,
     /// but the proposer refuses it with an earlier write.
-    fn may_be_overtaken(&self, mark: Mark) -> bool {
+    fn may_be_overtaken(&self, mark: &Mark) -> bool {
         self.replies.pipeline.has_executed_after(mark.slot)
             || (mark.wait == Wait::Read
                 && self
@@ -322,7 +277,7 @@ impl Parts {
                     .any(|(_, write)| write.slot > mark.slot))
     }
 
-    fn append_error(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
+    fn append_error(&mut self, mark: &Mark, failure: Failure, result: CommandResult) {
         self.context.metrics.count_cause(failure.cause());
         self.context.statistics.count_error(&failure);
         let is_marked = self.connection.numbers.is_some()
@@ -338,11 +293,11 @@ impl Parts {
 
     /// Replies with what `encode` appends.
     #[inline]
-    fn append(&mut self, mark: Mark, result: CommandResult, encode: impl FnOnce(&mut BytesMut)) {
+    fn append(&mut self, mark: &Mark, result: CommandResult, encode: impl FnOnce(&mut BytesMut)) {
         self.replies
             .slots
             .answer(mark.slot, &mut self.replies.memory.output, encode);
-        self.finished(&mark, result);
+        self.finished(mark, result);
     }
 
     fn finished(&mut self, mark: &Mark, result: CommandResult) {
@@ -350,14 +305,14 @@ impl Parts {
         let now = if mark.wait == Wait::Read {
             self.context.port.clock.monotonic()
         } else {
-            self.now()
+            self.pass.now(&self.context)
         };
         self.replies.finished(&self.connection, mark, result, now);
     }
 }
 
 #[cold]
-fn failure_in(mark: Mark, reply: &[u8]) -> Option<Failure> {
+fn failure_in(mark: &Mark, reply: &[u8]) -> Option<Failure> {
     if mark
         .command
         .is_some_and(|command| command.group == Group::Scripting)
