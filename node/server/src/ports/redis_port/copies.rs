@@ -174,10 +174,8 @@ pub(super) fn known_copies(
     arguments: &[Bytes],
 ) -> Result<(Reply, bool)> {
     let (wanted, raft) = (Wanted::parse(context, arguments)?, &context.replica().raft);
-    let (is_synced, tallies) = (
-        raft.sync_mode() == SyncMode::Always,
-        client.written.tallies(raft),
-    );
+    let is_synced = raft.sync_mode() == SyncMode::Always;
+    let tallies = client.written.tallies(raft);
     Ok((
         wanted.reply(is_synced, &tallies),
         wanted.is_met(is_synced, &tallies),
@@ -192,14 +190,10 @@ pub(super) async fn wait_for_copies(
     origin: Origin,
     interrupt: oneshot::Receiver<Interrupt>,
 ) -> Result<Option<Executed>> {
-    let (wanted, raft) = (
-        Wanted::parse(context, &call.request.commands[0])?,
-        &context.replica().raft,
-    );
-    let (end, tallies) = (
-        Instant::now() + wanted.timeout,
-        client.written.tallies(raft),
-    );
+    let wanted = Wanted::parse(context, &call.request.commands[0])?;
+    let raft = &context.replica().raft;
+    let end = Instant::now() + wanted.timeout;
+    let tallies = client.written.tallies(raft);
     let is_synced = AtomicBool::new(raft.sync_mode() == SyncMode::Always);
     client.details().is_blocked = true;
     let sync = async {

@@ -227,10 +227,8 @@ impl Part<'_> {
                 .into_iter()
                 .for_each(|key| self.registry.samples.add(0, key));
         }
-        let (guard, seed) = (
-            Arc::clone(raft.slot_guard()),
-            self.port.clock.monotonic().as_nanos(),
-        );
+        let guard = Arc::clone(raft.slot_guard());
+        let seed = self.port.clock.monotonic().as_nanos();
         let read = move |out: &mut BytesMut, limit: ReadLimit| {
             let view = view
                 .redis(seed)?

@@ -145,7 +145,8 @@ impl Pass {
     /// Notes a command that was answered while it was parsed.
     #[inline]
     pub(super) fn note_answered(&mut self, command: &'static Command) {
-        (self.last_command, self.has_answered) = (Some(command), true);
+        self.last_command = Some(command);
+        self.has_answered = true;
     }
 
     /// Whether it has started or answered a command.

@@ -96,10 +96,8 @@ pub(super) enum BatchForm {
 
 /// The streams to all nodes that there are now.
 fn peer_streams(context: &RedisContext) -> MutexGuard<'_, Streams> {
-    let (mut streams, state) = (
-        lock(&context.publisher.streams),
-        context.replica().raft.shard_state(),
-    );
+    let mut streams = lock(&context.publisher.streams);
+    let state = context.replica().raft.shard_state();
     let changes = *context.replica().leadership.changes().borrow();
     let now = (changes, state.as_ref().map(|state| state.map.version));
     if streams.known.replace(now) != Some(now) {

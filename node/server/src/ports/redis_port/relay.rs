@@ -354,7 +354,8 @@ impl Relayed {
             self.give_up(failure);
         } else if self.calls[0].target != target {
             // A script has named its slot, so no new map is needed.
-            (self.calls[0].target, self.pauses_until) = (target, None);
+            self.calls[0].target = target;
+            self.pauses_until = None;
         }
     }
 

@@ -176,10 +176,8 @@ impl ProtocolSession for Session {
     }
 
     fn input_ends(&mut self, is_stopping: bool) {
-        let (connection, slots) = (
-            &mut self.scheduler.connection,
-            &mut self.scheduler.replies.slots,
-        );
+        let connection = &mut self.scheduler.connection;
+        let slots = &mut self.scheduler.replies.slots;
         // Once the client has closed its side, a stop does not change that.
         connection.input = if is_stopping && connection.input == Input::Open {
             Input::NodeStops

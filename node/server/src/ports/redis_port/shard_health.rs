@@ -135,10 +135,8 @@ async fn find_serving(
     {
         return Some(found);
     }
-    let (state, mut calls) = (
-        context.replica().raft.shard_state()?,
-        FuturesUnordered::new(),
-    );
+    let state = context.replica().raft.shard_state()?;
+    let mut calls = FuturesUnordered::new();
     for node in state.map.shards.get(&shard)?.members.keys() {
         calls.extend((Some(*node) != last).then(|| ask(context, *node)));
     }
@@ -151,10 +149,8 @@ async fn find_serving(
 
 /// `None` unless the node serves.
 async fn ask(context: &RedisContext, node: NodeId) -> Option<(NodeId, Health)> {
-    let (registry, body) = (
-        context.registry(),
-        Reply::Array(vec![Reply::simple("shard")]),
-    );
+    let registry = context.registry();
+    let body = Reply::Array(vec![Reply::simple("shard")]);
     match call_node(context, node, &body).await? {
         Reply::Array(ref items) if let [Reply::Integer(health), count] = &items[..] => {
             if let Some(count) = decode_count(count).ok()? {

@@ -71,10 +71,8 @@ impl SlowCommands {
     }
 
     pub(super) fn add_spike(&self, unix_seconds: u64, took: Duration) {
-        let (mut state, millis) = (
-            lock(&self.0),
-            u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-        );
+        let mut state = lock(&self.0);
+        let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         state.worst_millis = state.worst_millis.max(millis);
         match state.spikes.back_mut() {
             Some([second, worst]) if *second == unix_seconds => *worst = millis.max(*worst),

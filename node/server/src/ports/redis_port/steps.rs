@@ -130,10 +130,8 @@ pub(super) async fn stage(context: &RedisContext, call: &Call) -> Result<Option<
     if call.staging() == Some(Staging::Payload) {
         return restore(context, call, step).await;
     }
-    let (hold, until) = (
-        replica.proposer.holds.begin(),
-        replica.clock.monotonic() + HOLD_TIME_MAX,
-    );
+    let hold = replica.proposer.holds.begin();
+    let until = replica.clock.monotonic() + HOLD_TIME_MAX;
     let mut restart_count = 0;
     loop {
         let has_time = replica.clock.monotonic() < until;

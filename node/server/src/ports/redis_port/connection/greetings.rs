@@ -59,7 +59,8 @@ impl Connection {
     pub(crate) fn reset(&mut self) {
         self.transaction.clear();
         self.recipient.stop();
-        (self.version, self.database) = (RespVersion::default(), 0);
+        self.version = RespVersion::default();
+        self.database = 0;
         let mut details = self.client.details();
         details.name.clear();
         (details.no_evict, details.no_touch) = (false, false);

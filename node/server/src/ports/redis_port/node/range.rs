@@ -42,10 +42,8 @@ pub(crate) async fn range(call: NodeCall, database: u8, origin: Origin) -> Resul
         Err(target) => target,
     };
     if target == Target::AllSlots {
-        let (job, spread) = (
-            job_of(&query, database, &context.port)?,
-            spread_of(context, origin, database),
-        );
+        let job = job_of(&query, database, &context.port)?;
+        let spread = spread_of(context, origin, database);
         let (page, cursor) = spread.page(&job, &call.arguments).await?;
         let entries = page
             .entries()

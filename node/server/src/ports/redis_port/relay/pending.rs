@@ -185,10 +185,8 @@ impl Pending {
             }
             _ => State::Done(Err(unknown.clone())),
         };
-        let (state, is_pop) = (
-            std::mem::replace(&mut self.state, next),
-            self.nature == Nature::Pop,
-        );
+        let state = std::mem::replace(&mut self.state, next);
+        let is_pop = self.nature == Nature::Pop;
         if is_pop && !is_open && self.is_in_doubt() {
             warn_of_loss(&Failure::of("its shard has not kept the reply"));
         }

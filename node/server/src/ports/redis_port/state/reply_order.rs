@@ -55,7 +55,8 @@ impl ReplyOrder {
     #[inline]
     pub(crate) fn open_command(&mut self) -> u64 {
         let slot = self.open();
-        (self.last_command, self.repeatable) = (slot, None);
+        self.last_command = slot;
+        self.repeatable = None;
         if self.mode != ReplyMode::On {
             self.silent.insert(slot);
             if self.mode == ReplyMode::Skip {

@@ -119,10 +119,8 @@ impl WatchedKeys {
             .propose(&call, Purpose::Command)
             .await
             .map_err(late)?;
-        let (view, keys) = (
-            context.view().await?,
-            seen.into_iter().map(|(key, _)| key).collect(),
-        );
+        let view = context.view().await?;
+        let keys = seen.into_iter().map(|(key, _)| key).collect();
         context.on_disk(move || read_revisions(&view, keys)).await
     }
 

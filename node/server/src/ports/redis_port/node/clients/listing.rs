@@ -75,10 +75,8 @@ impl Client {
         let [age, idle] =
             [self.since, used].map(|since| now.saturating_duration_since(since).as_secs());
         let queued = details.queued.map_or(-1, usize::cast_signed);
-        let (redirect, protocol) = (
-            details.redirect.map_or(-1, u64::cast_signed),
-            details.version.number(),
-        );
+        let redirect = details.redirect.map_or(-1, u64::cast_signed);
+        let protocol = details.version.number();
         format!(
             "id={id} addr={address} laddr={listener} fd=-1 name={name} age={age} idle={idle} \
              flags={flags} db={database} sub={channels} psub={patterns} ssub={shards} \

@@ -100,10 +100,8 @@ pub(crate) fn with_cluster_mode(context: &RedisContext, info: Reply) -> Reply {
     else {
         return info;
     };
-    let (text, port) = (
-        String::from_utf8_lossy(text),
-        format!("tcp_port:{}", address.port()),
-    );
+    let text = String::from_utf8_lossy(text);
+    let port = format!("tcp_port:{}", address.port());
     let lines = text.split("\r\n").map(|line| match line.split_once(':') {
         Some(("redis_mode", _)) => "redis_mode:cluster",
         Some(("cluster_enabled", _)) => "cluster_enabled:1",

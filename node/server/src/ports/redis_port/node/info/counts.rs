@@ -80,10 +80,8 @@ pub(super) fn counter_lines(context: &RedisContext) -> Vec<String> {
 
 pub(super) fn rate_lines(context: &RedisContext) -> [String; 3] {
     let oldest = lock(&context.info_counts.recent).front().copied();
-    let (now, activity) = (
-        context.port.clock.monotonic(),
-        context.metrics.activity.load(),
-    );
+    let now = context.port.clock.monotonic();
+    let activity = context.metrics.activity.load();
     let (since, before) = oldest.unwrap_or((now, activity));
     let elapsed = now.saturating_duration_since(since).max(SAMPLE_PERIOD);
     let per_second = |count: u64| u128::from(count) * 1_000_000 / elapsed.as_micros();
@@ -161,10 +159,8 @@ pub(super) fn keyspace_lines(
 
 /// In the order of [`COUNTER_NAMES`].
 fn current_counters(context: &RedisContext) -> [u64; COUNTER_NAMES.len()] {
-    let (port, applied) = (
-        context.metrics.activity.load(),
-        context.replica().raft.counts().totals(),
-    );
+    let port = context.metrics.activity.load();
+    let applied = context.replica().raft.counts().totals();
     let refused = |reason| context.port.slots.metrics().refused_count(reason);
     [
         port.input_bytes,

@@ -96,7 +96,8 @@ impl View {
         self.own
             .choice
             .take_if(|choice| outsiders.contains(&choice.node));
-        (self.shard, self.outsiders) = (shard, outsiders);
+        self.shard = shard;
+        self.outsiders = outsiders;
     }
 
     /// Takes this node's state, and the members of the cluster.

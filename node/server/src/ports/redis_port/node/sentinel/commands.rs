@@ -117,10 +117,8 @@ pub(super) fn quorum(context: &RedisContext) -> usize {
 /// The ports of the other nodes, of the kind that the client has reached. `StackExchange.Redis`
 /// fails if one of its Sentinels has another mode.
 fn other_sentinels(context: &RedisContext, is_sentinel_port: bool) -> Vec<(NodeId, Endpoint)> {
-    let (view, now) = (
-        &context.registry().sentinel.view,
-        context.port.clock.monotonic(),
-    );
+    let view = &context.registry().sentinel.view;
+    let now = context.port.clock.monotonic();
     if !is_sentinel_port {
         return lock(view).others(now);
     }

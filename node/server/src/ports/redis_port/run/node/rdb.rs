@@ -74,10 +74,8 @@ pub(super) fn start(connection: &Connection) -> Next {
     if !(connection.sync_options.reads_marks && connection.sync_options.wants_only_file) {
         return Next::Refuse(Failure::of(NO_REPLICAS));
     }
-    let (context, actor) = (
-        Arc::clone(&connection.context),
-        connection.login.gate.actor(),
-    );
+    let context = Arc::clone(&connection.context);
+    let actor = connection.login.gate.actor();
     let begun = async move {
         record_backup(&context, actor, "sync").await?;
         let backups = Arc::clone(&context.services.backups);

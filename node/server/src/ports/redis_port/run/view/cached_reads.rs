@@ -122,10 +122,8 @@ impl CachedReads {
             version,
             rights,
         };
-        let (overlay, output) = (
-            self.overlay.get_or_insert_default(),
-            &mut replies.memory.output.bytes,
-        );
+        let overlay = self.overlay.get_or_insert_default();
+        let output = &mut replies.memory.output.bytes;
         let start = output.len();
         let (result, lookups) = Lookups::of(|| {
             site.view
