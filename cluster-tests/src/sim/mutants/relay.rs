@@ -56,7 +56,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "push_passes_data",
-        place: "node/server/src/ports/redis_port/run/relay/lanes.rs",
+        place: "node/server/src/ports/redis_port/run/relay/parallel_shards.rs",
         bug: "With lanes, a push does not wait for earlier writes in other shards.",
         needs: Shards(Relay),
         finder: "a push behind a late write",

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //! read -> something there, no earlier waiter: propose -> lost to another node: read again
-//!      -> otherwise: queue -> a push passes this node -> offers
+//!      -> otherwise: queue -> a push passes this node -> awaited_pushes
 //!                          -> a key changes -> dispatcher
 //! ```
 
+mod awaited_pushes;
 mod dispatcher;
 mod line;
-mod offers;
 mod permits;
 mod queues;
 
@@ -26,8 +26,8 @@ use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
 use super::watches::Key;
 use crate::ports::failure::Result;
+pub(super) use awaited_pushes::AwaitedPushes;
 pub(super) use dispatcher::dispatch;
-pub(super) use offers::Offers;
 pub(super) use permits::Permits;
 pub(super) use queues::WaitQueues;
 use queues::Waiter;

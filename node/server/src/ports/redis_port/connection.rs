@@ -18,12 +18,12 @@ use tokio::sync::oneshot;
 use super::RedisContext;
 use super::answer::FULL;
 use super::execute::Call;
+use super::input_pass::InputPass;
 use super::listener::{PortMode, ServerKind};
 use super::node::NodeCall;
 use super::node::clients::{Addresses, Client, Interrupt};
 use super::node::cluster::division::slots_of_request;
 use super::node::sentinel::check_rights;
-use super::pass::Pass;
 use super::plan::Passed;
 use super::plan::facts::{Facts, NodeFacts};
 use super::pops::PutBacks;
@@ -340,7 +340,7 @@ impl Connection {
 
     /// Updates what CLIENT LIST shows.
     #[inline]
-    pub(super) fn update_details(&self, pass: &mut Pass) {
+    pub(super) fn update_details(&self, pass: &mut InputPass) {
         let last_command = pass.last_command.take();
         let last_command = last_command.map(|command| (command.name, pass.now(&self.context)));
         let mut details = self.client.details();

@@ -36,7 +36,7 @@ pub(super) struct LoggedReads {
 pub(super) struct EndedCount(u64);
 
 /// Held by the call that the others of its script wait for.
-struct Turn<'a> {
+struct LogPermit<'a> {
     reads: &'a LoggedReads,
     script: u64,
     /// Sends only if the log is too slow for its call. The others then give up too.
@@ -49,14 +49,14 @@ impl LoggedReads {
     }
 
     /// Fails with the channel of the call that has the turn.
-    fn take_turn(&self, script: u64) -> Result<Turn<'_>, watch::Receiver<()>> {
+    fn take_turn(&self, script: u64) -> Result<LogPermit<'_>, watch::Receiver<()>> {
         let mut turns = lock(&self.turns);
         if let Some(running) = turns.get(&script) {
             return Err(running.clone());
         }
         let (sender, receiver) = watch::channel(());
         turns.insert(script, receiver);
-        Ok(Turn {
+        Ok(LogPermit {
             reads: self,
             script,
             timed_out: sender,
@@ -64,7 +64,7 @@ impl LoggedReads {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for LogPermit<'_> {
     fn drop(&mut self) {
         // First, so that the next holder knows that its trial is outdated.
         self.reads.ended_count.fetch_add(1, Ordering::Release);

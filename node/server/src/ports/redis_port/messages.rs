@@ -11,9 +11,9 @@ use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
 use super::connection::Connection;
+use super::input_pass::InputPass;
 use super::node::clients::Delivery;
 use super::node::cluster::division::notified_slots;
-use super::pass::Pass;
 use super::replies::Replies;
 use super::scheduler::{CommandLane, CommandOrder};
 use crate::ports::connections::SMALL_REPLY_BYTES;
@@ -54,7 +54,7 @@ impl Messages {
         &mut self,
         connection: &mut Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
+        pass: &mut InputPass,
     ) {
         let is_blocked = connection.blocked.is_some();
         while self.are_waiting && replies.memory.may_serve() && may_copy_next(connection, replies) {

@@ -1,10 +1,10 @@
 //! When a command of a connection may start, and whether the next one is parsed.
 //!
 //! The rule: a pipeline has the effects and the replies that its commands would have one at a time.
-//! The lane keeps it for reads and writes. Any other command takes a [`Turn`]:
+//! The lane keeps it for reads and writes. Any other command has a [`StartRule`]:
 //!
 //! ```text
-//! turn           starts                            the next command is parsed
+//! rule           starts                            the next command is parsed
 //! Pipelined      at once                           at once
 //! With           at once, as a part of its run     if it joins the run, or that is answered
 //! Last           at once                           when it is answered
@@ -25,7 +25,7 @@ use super::state::ReplyOrder;
 use crate::ports::shard::Owner;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum StartRule {
     /// The lane orders it by its keys.
     Pipelined,
     /// Only its like may follow.
@@ -46,7 +46,7 @@ pub(super) enum RunKey {
     /// They form a batch for one shard, which is sent when all earlier commands are answered.
     Shard(Owner),
     /// They form a batch for each shard. Commands of this shard run between them.
-    Lanes,
+    ParallelShards,
     /// They are equal, and may block.
     Copies,
 }
@@ -68,7 +68,7 @@ pub(super) struct Order<S> {
     /// Whether the input continues with a copy of the last command, which may block.
     is_copy_next: bool,
     /// By slot. Only the last one can hold the input.
-    waiting: VecDeque<(u64, Turn, S)>,
+    waiting: VecDeque<(u64, StartRule, S)>,
     /// Each command below this slot is answered, or has started after all earlier ones.
     started_until: u64,
     has_task: bool,
@@ -97,11 +97,11 @@ impl<S> Order<S> {
 
     /// Whether a parsed command may get its slot. If not, it is parsed again after the open batch.
     #[inline]
-    pub(super) fn admits(&mut self, turn: Turn, slots: &ReplyOrder) -> bool {
+    pub(super) fn admits(&mut self, rule: StartRule, slots: &ReplyOrder) -> bool {
         assert!(!self.is_exclusive(), "an earlier command holds the input");
         let waits = self
             .open_batch(slots)
-            .is_some_and(|key| turn != Turn::With(key));
+            .is_some_and(|key| rule != StartRule::With(key));
         if waits {
             self.held_until = self.held_until.max(self.run.end);
         }
@@ -125,42 +125,46 @@ impl<S> Order<S> {
     pub(super) fn enter(
         &mut self,
         slot: u64,
-        turn: Turn,
+        rule: StartRule,
         slots: &ReplyOrder,
         is_lane_idle: bool,
     ) -> bool {
-        match turn {
-            Turn::Pipelined => {}
-            Turn::With(key) => self.join_run(slot, key, slots),
-            Turn::Last => self.held_until = self.held_until.max(slot + 1),
-            Turn::AfterEarlier | Turn::Between if is_lane_idle && self.waiting.is_empty() => {
+        match rule {
+            StartRule::Pipelined => {}
+            StartRule::With(key) => self.join_run(slot, key, slots),
+            StartRule::Last => self.held_until = self.held_until.max(slot + 1),
+            StartRule::AfterEarlier | StartRule::Between
+                if is_lane_idle && self.waiting.is_empty() =>
+            {
                 self.started_until = slot + 1;
             }
-            Turn::AfterEarlier | Turn::Between | Turn::Alone => return slot == slots.next_reply(),
+            StartRule::AfterEarlier | StartRule::Between | StartRule::Alone => {
+                return slot == slots.next_reply();
+            }
         }
         true
     }
 
     /// Takes a turn that starts at once, and only holds back later commands.
-    pub(super) fn take_turn(&mut self, slot: u64, turn: Turn, slots: &ReplyOrder) {
-        let starts = self.enter(slot, turn, slots, false);
-        assert!(starts, "{turn:?} needs a step");
+    pub(super) fn take_turn(&mut self, slot: u64, rule: StartRule, slots: &ReplyOrder) {
+        let starts = self.enter(slot, rule, slots, false);
+        assert!(starts, "{rule:?} needs a step");
     }
 
     /// Keeps `step` for [`Order::next_due`].
-    pub(super) fn wait(&mut self, slot: u64, turn: Turn, step: S) {
+    pub(super) fn wait(&mut self, slot: u64, rule: StartRule, step: S) {
         let at = self.waiting.partition_point(|(other, ..)| *other < slot);
-        self.waiting.insert(at, (slot, turn, step));
+        self.waiting.insert(at, (slot, rule, step));
     }
 
     /// The step of the oldest waiting command, if its turn has come.
-    pub(super) fn next_due(&mut self, slots: &ReplyOrder) -> Option<(Turn, S)> {
-        let &(slot, turn, _) = self.waiting.front()?;
+    pub(super) fn next_due(&mut self, slots: &ReplyOrder) -> Option<(StartRule, S)> {
+        let &(slot, rule, _) = self.waiting.front()?;
         assert!(
             !slots.is_answered(slot),
             "slot {slot} was answered while it waited"
         );
-        if turn == Turn::AfterEarlier {
+        if rule == StartRule::AfterEarlier {
             self.started_until = self.started_until.max(slots.next_reply());
             while self.started_until < slot && slots.is_answered(self.started_until) {
                 self.started_until += 1;
@@ -172,10 +176,10 @@ impl<S> Order<S> {
         } else if slot != slots.next_reply() {
             return None;
         }
-        self.waiting.pop_front().map(|(_, turn, step)| (turn, step))
+        self.waiting.pop_front().map(|(_, rule, step)| (rule, step))
     }
 
-    /// Extends the turn `Alone` until [`Order::end_task`].
+    /// Extends the rule `Alone` until [`Order::end_task`].
     pub(super) fn begin_task(&mut self, slot: u64, slots: &ReplyOrder) {
         assert!(!self.has_task, "slot {slot} starts beside another task");
         assert_eq!(slot, slots.next_reply(), "an earlier command has no reply");
@@ -218,7 +222,7 @@ impl<S> Order<S> {
             || self
                 .waiting
                 .back()
-                .is_some_and(|(_, turn, _)| !matches!(turn, Turn::AfterEarlier))
+                .is_some_and(|(_, rule, _)| !matches!(rule, StartRule::AfterEarlier))
     }
 
     /// The slot of the oldest command that has not started.
@@ -228,7 +232,7 @@ impl<S> Order<S> {
     }
 
     pub(super) fn allocated(&self) -> usize {
-        self.waiting.capacity() * size_of::<(u64, Turn, S)>()
+        self.waiting.capacity() * size_of::<(u64, StartRule, S)>()
     }
 
     pub(super) fn release(&mut self) {

@@ -23,7 +23,7 @@ use kelp_state::shard::{Coverage, Served, Target};
 
 use super::arguments::Arguments;
 use super::listener::ServerKind;
-use super::order::Turn;
+use super::order::StartRule;
 use crate::ports::admission::runs_on_view;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::{Locality, OwnSlots, begins_in_first_shard, is_shared};
@@ -37,7 +37,7 @@ pub(super) struct Plan {
     pub(super) locality: Locality,
 }
 
-/// Where a command runs. `Runners::start` names the runner of each.
+/// Where a command runs. `Scheduler::start` names the runner of each.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Place {
     /// It needs no state but that of its connection.
@@ -57,10 +57,10 @@ pub(super) enum Place {
     /// It waits for EXEC.
     Queued,
     Transaction(TransactionCommand),
-    Publish(Topic, Turn),
+    Publish(Topic, StartRule),
     /// WAIT and WAITAOF, which block if a majority is not enough.
     Copies,
-    Node(NodeCommand, Turn),
+    Node(NodeCommand, StartRule),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +88,7 @@ pub(super) enum Form {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Work {
-    Trial,
+    TryOnView,
     Proposal,
     Frequency,
     /// These three are for the cluster-mode port.
@@ -245,7 +245,7 @@ fn own_place(command: &'static Command, arguments: &Arguments<'_>, facts: &Facts
         // MULTI does not wait for earlier commands, so a transaction can be pipelined.
         Route::Node(NodeCommand::Transaction(control)) => Place::Transaction(control),
         Route::Node(NodeCommand::Server(ServerCommand::Wait)) => Place::Copies,
-        Route::Node(node) => Place::Node(node, turn_of(node)),
+        Route::Node(node) => Place::Node(node, start_rule_of(node)),
     }
 }
 
@@ -261,7 +261,7 @@ fn work_among_shards(
         None
     } else if command.name == "randomkey" {
         // Only a trial hides foreign keys from a handler.
-        Some(Work::Trial)
+        Some(Work::TryOnView)
     } else {
         is_shared(command, arguments.words()).then_some(Work::Proposal)
     }
@@ -282,25 +282,27 @@ fn direct_place(direct: DirectCommand, facts: &Facts<'_>) -> Place {
         DirectCommand::Ping | DirectCommand::Select => Place::Immediate,
         // The notifications of later writes must not overtake the message.
         DirectCommand::Publish(topic) if notifies(facts.node.settings) => {
-            Place::Publish(topic, Turn::Between)
+            Place::Publish(topic, StartRule::Between)
         }
         // A subscriber that reads after the message sees the publisher's earlier writes.
-        DirectCommand::Publish(topic) => Place::Publish(topic, Turn::AfterEarlier),
+        DirectCommand::Publish(topic) => Place::Publish(topic, StartRule::AfterEarlier),
         DirectCommand::Scan => Place::View(Reading::Scan),
     }
 }
 
-fn turn_of(node: NodeCommand) -> Turn {
+fn start_rule_of(node: NodeCommand) -> StartRule {
     use ClientCommand::{GetName, Id, SetInfo, SetName};
     match node {
         NodeCommand::Client(GetName | Id | SetInfo | SetName)
         | NodeCommand::Cluster(ClusterCommand::KeySlot | ClusterCommand::NoEffect)
         | NodeCommand::Connection(ConnectionCommand::WhoAmI)
-        | NodeCommand::Server(ServerCommand::LastSave | ServerCommand::Role) => Turn::AfterEarlier,
+        | NodeCommand::Server(ServerCommand::LastSave | ServerCommand::Role) => {
+            StartRule::AfterEarlier
+        }
         // So a pipeline of these needs few log entries. Messages still follow the reply.
-        NodeCommand::Subscribe(_) => Turn::Between,
+        NodeCommand::Subscribe(_) => StartRule::Between,
         // It may change the connection or report on it.
-        _ => Turn::Alone,
+        _ => StartRule::Alone,
     }
 }
 

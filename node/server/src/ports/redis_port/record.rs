@@ -16,8 +16,8 @@ use super::RedisContext;
 use super::arguments::Arguments;
 use super::connection::Connection;
 use super::connection::login::Login;
+use super::input_pass::InputPass;
 use super::node::clients::Client;
-use super::pass::Pass;
 use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;
@@ -30,7 +30,7 @@ use crate::ports::shard::{Locality, is_flush};
 pub(super) fn record(
     connection: &Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     plan: Plan,
     incoming: &mut Incoming<'_, '_>,
 ) {
@@ -44,7 +44,7 @@ pub(super) fn record(
         let Replies {
             recorder, slots, ..
         } = replies;
-        let slot = incoming.mark.map_or(slots.next_slot(), |mark| mark.slot);
+        let slot = incoming.meta.map_or(slots.next_slot(), |meta| meta.slot);
         recorder.observe(connection, slots, slot, command, arguments.words());
     }
     if touches(command, facts.settings, &connection.client) && plan.is_for_own_shard() {

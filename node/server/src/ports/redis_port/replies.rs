@@ -7,8 +7,8 @@ use kelp_seams::Monotonic;
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
+use super::command_meta::CommandMeta;
 use super::connection::Connection;
-use super::mark::Mark;
 use super::state::{Pipeline, ReplyClock, ReplyOrder};
 use crate::observe::CommandResult;
 use crate::ports::connections::memory_use::MemoryUse;
@@ -79,20 +79,20 @@ impl Replies {
     pub(super) fn finished(
         &mut self,
         connection: &Connection,
-        mark: &Mark,
+        meta: &CommandMeta,
         result: CommandResult,
         now: Monotonic,
     ) {
-        self.memory.in_flight_bytes -= mark.held_bytes;
+        self.memory.in_flight_bytes -= meta.held_bytes;
         self.memory.waiting_bytes = self.slots.bytes();
         self.clock.replied(self.slots.next_reply(), now);
-        let elapsed = now.saturating_duration_since(mark.started);
-        let Mark {
+        let elapsed = now.saturating_duration_since(meta.started);
+        let CommandMeta {
             command, started, ..
-        } = *mark;
+        } = *meta;
         let finished = Finished {
             command: command.map(|command| command.index),
-            kind: mark.kind,
+            kind: meta.kind,
             result,
             started,
         };
@@ -102,22 +102,22 @@ impl Replies {
             &connection.context,
             &connection.client,
             caller,
-            mark,
+            meta,
             elapsed,
         );
         // An answered command is not repeated.
-        drop(self.slots.take_repeatable(mark.slot));
+        drop(self.slots.take_repeatable(meta.slot));
         let request = Answered {
             operation: command.map_or("unknown", |command| command.name),
             status: match result {
                 CommandResult::Success => "ok",
                 CommandResult::Failure | CommandResult::Refusal => "error",
             },
-            bytes: mark.bytes,
-            key: mark.key,
+            bytes: meta.bytes,
+            key: meta.key,
             caller: &connection.login.caller,
             took: elapsed,
-            is_major: mark.is_major,
+            is_major: meta.is_major,
         };
         connection.context.port.slow_log.note(request, now);
     }

@@ -21,10 +21,10 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kelp_redis::Reply;
 
+use super::command_meta::CommandMeta;
 use super::connection::Connection;
 use super::execute::{Call, Executed};
-use super::mark::Mark;
-use super::order::Turn;
+use super::order::StartRule;
 use super::read::Read;
 use super::scheduler::Scheduler;
 use super::state::is_plain_read;
@@ -64,13 +64,13 @@ pub(super) enum Next {
     /// This work runs beside other commands.
     Spawn(BoxFuture<'static, Self>),
     /// See [`Next::in_turn`].
-    InTurn(Turn, Continuation),
+    InTurn(StartRule, Continuation),
     /// See [`Next::then`].
     Then(Continuation),
 }
 
 /// The rest of a command's work. It borrows nothing, so it gets the state when it runs.
-pub(super) type Continuation = Box<dyn FnOnce(&mut Scheduler, &mut Mark) -> Next + Send>;
+pub(super) type Continuation = Box<dyn FnOnce(&mut Scheduler, &mut CommandMeta) -> Next + Send>;
 
 impl Next {
     pub(super) fn reply(result: Result<Reply>) -> Self {
@@ -93,25 +93,25 @@ impl Next {
 
     /// Runs `step` on the connection's task, at once.
     pub(super) fn then(
-        step: impl FnOnce(&mut Scheduler, &mut Mark) -> Self + Send + 'static,
+        step: impl FnOnce(&mut Scheduler, &mut CommandMeta) -> Self + Send + 'static,
     ) -> Self {
         Self::Then(Box::new(step))
     }
 
     /// Runs `step` when the turn of its command has come, unless an earlier one has failed by then.
     pub(super) fn in_turn(
-        turn: Turn,
-        step: impl FnOnce(&mut Scheduler, &mut Mark) -> Self + Send + 'static,
+        rule: StartRule,
+        step: impl FnOnce(&mut Scheduler, &mut CommandMeta) -> Self + Send + 'static,
     ) -> Self {
-        let checked = move |scheduler: &mut Scheduler, mark: &mut Mark| {
+        let checked = move |scheduler: &mut Scheduler, meta: &mut CommandMeta| {
             let pipeline = &scheduler.replies.pipeline;
-            if pipeline.stops(mark.slot, || is_plain_read(mark.command)) {
-                scheduler.refuse_behind_failure(*mark);
+            if pipeline.stops(meta.slot, || is_plain_read(meta.command)) {
+                scheduler.refuse_behind_failure(*meta);
                 return Self::Pending;
             }
-            step(scheduler, mark)
+            step(scheduler, meta)
         };
-        Self::InTurn(turn, Box::new(checked))
+        Self::InTurn(rule, Box::new(checked))
     }
 
     /// Runs `work` after all earlier commands and before all later ones.
@@ -121,8 +121,8 @@ impl Next {
 
     /// The part of `alone` that is compiled only once.
     fn alone_boxed(work: BoxFuture<'static, Self>) -> Self {
-        Self::in_turn(Turn::Alone, |scheduler, mark| {
-            scheduler.spawn_alone(mark, work);
+        Self::in_turn(StartRule::Alone, |scheduler, meta| {
+            scheduler.spawn_alone(meta, work);
             Self::Pending
         })
     }

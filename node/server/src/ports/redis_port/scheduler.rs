@@ -15,12 +15,12 @@ use kelp_state::ReplyStatus;
 
 use super::RedisContext;
 use super::answer::{Answer, lane_failure};
+use super::command_meta::{CommandMeta, Wait};
 use super::connection::Connection;
 use super::connection::login::Login;
+use super::input_pass::InputPass;
 use super::listener::{PortMode, ServerKind};
-use super::mark::{Mark, Wait};
 use super::order::Order;
-use super::pass::Pass;
 use super::read::Read;
 use super::replies::Replies;
 use super::run::Next;
@@ -39,7 +39,7 @@ use crate::replica::proposer::outbox::WriteOutcome;
 pub(super) use tasks::CommandOrder;
 use tasks::Tasks;
 
-pub(super) type CommandLane = Lane<Mark, Read>;
+pub(super) type CommandLane = Lane<CommandMeta, Read>;
 
 pub(super) struct Scheduler {
     pub(super) view: View,
@@ -54,13 +54,13 @@ pub(super) struct Scheduler {
     pub(super) order: CommandOrder,
     pub(super) replies: Replies,
     tasks: Tasks,
-    pub(super) pass: Pass,
+    pub(super) pass: InputPass,
 }
 
 impl Scheduler {
     pub(super) fn new(context: Arc<RedisContext>, login: Login, mode: PortMode) -> Self {
         let lane = Lane::waiting_for_proposer(&context.port)
-            .with_pops(|mark: &Mark| mark.wait == Wait::Pop)
+            .with_pops(|meta: &CommandMeta| meta.wait == Wait::Pop)
             .with_read_keys(view::footprint_of_read);
         if context.outage.reconnects() {
             lane.mailbox().stop_at_failure();
@@ -81,40 +81,40 @@ impl Scheduler {
             order: Order::new(),
             replies: Replies::new(&context),
             tasks: Tasks::new(),
-            pass: Pass::default(),
+            pass: InputPass::default(),
             context,
         }
     }
 
     /// Acts on what a runner has returned.
-    pub(super) fn proceed(&mut self, mark: &mut Mark, next: Next) {
+    pub(super) fn proceed(&mut self, meta: &mut CommandMeta, next: Next) {
         match next {
             Next::Pending => {}
-            Next::Reply(reply) => self.answer(mark, &reply),
-            Next::Shared(reply) => self.answer_shared(mark, reply),
-            Next::Encoded(reply) => self.answer_encoded(mark, reply),
-            Next::EncodedRead(reply) => self.answer_read(mark, reply),
-            Next::Reserved(reply) => self.answer_reserved(mark, reply),
-            Next::Executed(executed) => self.executed(mark, executed),
-            Next::NoReply(outcome) => self.written(mark, Answer::Number, &outcome),
-            Next::Finish => self.answer_copy(mark, &[]),
-            Next::Refuse(failure) => self.refuse(mark, failure),
-            Next::Reject(failure) => self.reject(mark, failure),
-            Next::Fail(failure) => self.fail(mark, failure),
-            Next::Read(read) => view::enqueue(&self.connection, &mut self.lane, mark, read),
+            Next::Reply(reply) => self.answer(meta, &reply),
+            Next::Shared(reply) => self.answer_shared(meta, reply),
+            Next::Encoded(reply) => self.answer_encoded(meta, reply),
+            Next::EncodedRead(reply) => self.answer_read(meta, reply),
+            Next::Reserved(reply) => self.answer_reserved(meta, reply),
+            Next::Executed(executed) => self.executed(meta, executed),
+            Next::NoReply(outcome) => self.written(meta, Answer::Number, &outcome),
+            Next::Finish => self.answer_copy(meta, &[]),
+            Next::Refuse(failure) => self.refuse(meta, failure),
+            Next::Reject(failure) => self.reject(meta, failure),
+            Next::Fail(failure) => self.fail(meta, failure),
+            Next::Read(read) => view::enqueue(&self.connection, &mut self.lane, meta, read),
             Next::Propose(call) => {
-                copy_step(mark.held_bytes, || self.propose(mark, Wait::Request, call));
+                copy_step(meta.held_bytes, || self.propose(meta, Wait::Request, call));
             }
-            Next::Spawn(work) => self.spawn(mark, work, Self::proceed),
-            Next::InTurn(turn, step) => self.queue_in_turn(mark, turn, step),
-            Next::Then(step) => self.run_step(mark, step),
+            Next::Spawn(work) => self.spawn(meta, work, Self::proceed),
+            Next::InTurn(rule, step) => self.queue_in_turn(meta, rule, step),
+            Next::Then(step) => self.run_step(meta, step),
         }
     }
 
     /// Gives each outcome of the lane to the runner of its command.
     pub(super) fn take_outcomes(&mut self) {
-        while let Some((mut mark, outcome)) = self.lane.next_outcome() {
-            self.take_outcome(&mut mark, outcome);
+        while let Some((mut meta, outcome)) = self.lane.next_outcome() {
+            self.take_outcome(&mut meta, outcome);
             // Now, so that the next reply goes straight to the output.
             self.settle();
         }
@@ -130,11 +130,11 @@ impl Scheduler {
         self.lane.release();
         self.settle();
         self.take_outcomes();
-        while let Some((mut mark, next)) =
+        while let Some((mut meta, next)) =
             self.blocking
                 .block_next(&self.lane, &mut self.order, &self.replies)
         {
-            self.proceed(&mut mark, next);
+            self.proceed(&mut meta, next);
             self.settle();
         }
         // After the outcomes, because a batch waits for their replies.
@@ -143,8 +143,8 @@ impl Scheduler {
             self.settle();
         }
         if self.rdb.is_waiting() && self.replies.memory.may_serve() {
-            let (mut mark, next) = self.rdb.read_piece();
-            self.proceed(&mut mark, next);
+            let (mut meta, next) = self.rdb.read_piece();
+            self.proceed(&mut meta, next);
             self.settle();
         }
     }
@@ -180,43 +180,43 @@ impl Scheduler {
     }
 
     #[inline]
-    fn take_outcome(&mut self, mark: &mut Mark, outcome: RequestOutcome) {
+    fn take_outcome(&mut self, meta: &mut CommandMeta, outcome: RequestOutcome) {
         let (connection, replies) = (&mut self.connection, &mut self.replies);
         if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &outcome {
             // A false condition reports the revision of another write.
             if reply.status != ReplyStatus::ConditionFalse {
                 connection.recipient.tracking.note_own_write(reply.revision);
             }
-            replies.pipeline.note_executed(mark.slot);
+            replies.pipeline.note_executed(meta.slot);
             let (order, pops) = (&mut self.order, &mut self.log.pops);
-            if mark.kind == RequestKind::Wait
+            if meta.kind == RequestKind::Wait
                 && let ControlFlow::Break(next) =
-                    self.blocking.tried(order, replies, pops, mark, reply)
+                    self.blocking.tried(order, replies, pops, meta, reply)
             {
-                return self.proceed(mark, next);
+                return self.proceed(meta, next);
             }
         }
-        let next = match (outcome, mark.wait) {
+        let next = match (outcome, meta.wait) {
             (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
-                return self.written(mark, answer, &outcome);
+                return self.written(meta, answer, &outcome);
             }
             (RequestOutcome::Written(outcome), Wait::Request) => match log::whole_reply(&outcome) {
-                Some(reply) => return self.answer_copy(mark, &reply.value),
-                None => self.log.proposed(connection, replies, mark, outcome),
+                Some(reply) => return self.answer_copy(meta, &reply.value),
+                None => self.log.proposed(connection, replies, meta, outcome),
             },
             (RequestOutcome::Written(outcome), Wait::Pop) => {
-                self.log.pops.popped(connection, replies, mark, outcome)
+                self.log.pops.popped(connection, replies, meta, outcome)
             }
             (RequestOutcome::Written(_), Wait::Read) => {
                 unreachable!("a write waits for its outcome")
             }
             (RequestOutcome::Served(result), _) => view::served(result),
             (RequestOutcome::Refused(refusal), _) => {
-                self.log.pops.remove(mark.slot);
+                self.log.pops.remove(meta.slot);
                 Next::Refuse(lane_failure(refusal, &connection.context.port))
             }
         };
-        self.proceed(mark, next);
+        self.proceed(meta, next);
     }
 
     /// The read that all other replies wait for is served even if those fill the memory.
@@ -227,10 +227,10 @@ impl Scheduler {
             && self.replies.may_serve(ready.slot)
             && let Some(ready) = self.lane.next_ready()
         {
-            let (mut mark, time_slice) = (ready.0, &mut self.pass.time_slice);
+            let (mut meta, time_slice) = (ready.0, &mut self.pass.time_slice);
             let (view, lane, replies) = (&mut self.view, &mut self.lane, &mut self.replies);
             let next = view.serve(&self.connection, lane, replies, time_slice, ready);
-            self.proceed(&mut mark, next);
+            self.proceed(&mut meta, next);
         }
     }
 
@@ -240,8 +240,8 @@ impl Scheduler {
         self.relay.close_batches(&mut self.order, &self.replies);
         while let Some(mut batch) = self.relay.next_due(&self.replies) {
             if !batch.may_advance(&self.replies) {
-                for (mark, _) in batch.commands {
-                    self.refuse_behind_failure(mark);
+                for (meta, _) in batch.commands {
+                    self.refuse_behind_failure(meta);
                 }
                 continue;
             }
@@ -254,8 +254,8 @@ impl Scheduler {
                 })
             };
             // Deferred, so that a batch with replies at hand does not return to this loop.
-            self.spawn(&mut first, Box::pin(work), |own, mark, next| {
-                own.defer(mark, next);
+            self.spawn(&mut first, Box::pin(work), |own, meta, next| {
+                own.defer(meta, next);
             });
         }
     }
@@ -267,10 +267,10 @@ impl Scheduler {
             && let Some(result) = batch.relayed.take()
         {
             bytes += result.as_ref().map_or(0, |executed| executed.reply.len());
-            let (replies, lanes) = (&mut self.replies, self.relay.lanes.as_deref_mut());
-            let (mut mark, next) =
-                batch.answer(&self.connection, replies, &mut self.pass, lanes, result);
-            self.proceed(&mut mark, next);
+            let (replies, parallel) = (&mut self.replies, self.relay.parallel.as_deref_mut());
+            let (mut meta, next) =
+                batch.answer(&self.connection, replies, &mut self.pass, parallel, result);
+            self.proceed(&mut meta, next);
         }
         self.relay.take_back(&self.connection, batch);
     }

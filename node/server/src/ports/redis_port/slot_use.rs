@@ -13,7 +13,7 @@ use kelp_state::shard::Target;
 use super::RedisContext;
 use super::arguments::Arguments;
 use super::connection::Connection;
-use super::pass::Pass;
+use super::input_pass::InputPass;
 use super::replies::Replies;
 use crate::replica::shard::RequestSampler;
 
@@ -58,7 +58,7 @@ pub(super) fn sample(
 pub(super) fn check(
     connection: &Connection,
     replies: &mut Replies,
-    pass: &Pass,
+    pass: &InputPass,
     command: &Command,
     arguments: &Arguments<'_>,
 ) {

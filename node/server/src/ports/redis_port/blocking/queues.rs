@@ -18,8 +18,8 @@ use kelp_state::Change;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use super::awaited_pushes::{AwaitedPush, COUNT_MAX};
 use super::line::Line;
-use super::offers::{COUNT_MAX, Offer};
 use super::{Call, Client, Executed, Key, Permits};
 use crate::ports::failure::Result;
 use crate::ports::redis_port::registry::WAIT_MAX;
@@ -308,30 +308,30 @@ impl WaitQueues {
             .is_some_and(|entry| entry.claim.is_some())
     }
 
-    /// Claims the oldest waiters for each offer, up to the first that only the dispatcher may serve.
+    /// Claims the oldest waiters for each push, up to the first that only the dispatcher may serve.
     /// One with several keys comes with its push, unless that is a guess.
-    pub(super) fn claim_for(&self, offers: &[Offer]) -> Vec<(Arc<Waiter>, Option<Push>)> {
+    pub(super) fn claim_for(&self, pushes: &[AwaitedPush]) -> Vec<(Arc<Waiter>, Option<Push>)> {
         let State {
             entries, queues, ..
         } = &mut *lock(&self.state);
         let mut claimed = Vec::new();
-        for offer in offers {
-            let Some(queue) = queues.get(&offer.key) else {
+        for awaited in pushes {
+            let Some(queue) = queues.get(&awaited.key) else {
                 continue;
             };
             let lines = queue.lines.iter();
-            for (_, ids) in lines.filter(|(line, _)| line.follows(offer.group)) {
-                let (mut ids, end) = (ids.iter(), COUNT_MAX.min(claimed.len() + offer.count));
+            for (_, ids) in lines.filter(|(line, _)| line.follows(awaited.group)) {
+                let (mut ids, end) = (ids.iter(), COUNT_MAX.min(claimed.len() + awaited.count));
                 while claimed.len() < end
                     && let Some(entry) = next_in_turn(entries, &mut ids)
                     && entry.claim.is_none()
                     && entry.waiter.permits.is_none()
                     && !entry.waiter.has_failed.load(Ordering::Relaxed)
                 {
-                    entry.claim = Some(offer.claim());
+                    entry.claim = Some(awaited.claim());
                     let has_others = entry.waiter.blocked.keys.len() > 1;
-                    let push = (has_others && offer.claim() == Claim::Supplied).then(|| Push {
-                        key: offer.key.clone(),
+                    let push = (has_others && awaited.claim() == Claim::Supplied).then(|| Push {
+                        key: awaited.key.clone(),
                         write_count: queue.write_count,
                     });
                     claimed.push((Arc::clone(&entry.waiter), push));

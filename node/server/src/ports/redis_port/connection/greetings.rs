@@ -9,8 +9,8 @@ use kelp_wire::RespVersion;
 use super::Connection;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::listener::ServerKind;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::info::REDIS_VERSION;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::ReplyMode;
@@ -69,14 +69,14 @@ impl Connection {
     pub(crate) fn client_command(
         &mut self,
         replies: &mut Replies,
-        mark: &Mark,
+        meta: &CommandMeta,
         subcommand: ClientCommand,
         arguments: &[Bytes],
     ) -> Result<Reply> {
         let word = arguments.first().map_or_default(|word| keyword(word));
         match (subcommand, &word[..]) {
             (ClientCommand::Id, _) => return Ok(Reply::count(self.client.id)),
-            (ClientCommand::Info, _) => return Ok(Reply::text(self.client.line(mark.started))),
+            (ClientCommand::Info, _) => return Ok(Reply::text(self.client.line(meta.started))),
             (ClientCommand::GetName, _) => {
                 let name = self.client.details().name.clone();
                 return Ok(Reply::optional((!name.is_empty()).then(|| name.into())));
@@ -110,9 +110,9 @@ impl Connection {
             (ClientCommand::NoTouch, b"on" | b"off") => {
                 self.client.details().no_touch = word == b"on";
             }
-            (ClientCommand::Reply, b"on") => replies.slots.set_mode(mark.slot, ReplyMode::On),
-            (ClientCommand::Reply, b"off") => replies.slots.set_mode(mark.slot, ReplyMode::Off),
-            (ClientCommand::Reply, b"skip") => replies.slots.set_mode(mark.slot, ReplyMode::Skip),
+            (ClientCommand::Reply, b"on") => replies.slots.set_mode(meta.slot, ReplyMode::On),
+            (ClientCommand::Reply, b"off") => replies.slots.set_mode(meta.slot, ReplyMode::Off),
+            (ClientCommand::Reply, b"skip") => replies.slots.set_mode(meta.slot, ReplyMode::Skip),
             (ClientCommand::NoEvict | ClientCommand::NoTouch | ClientCommand::Reply, _) => {
                 return Err(Failure::SYNTAX);
             }

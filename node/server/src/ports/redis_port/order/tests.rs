@@ -25,17 +25,17 @@ enum Kind {
 }
 
 impl Kind {
-    fn turn(self) -> Turn {
+    fn rule(self) -> StartRule {
         match self {
-            Self::Write | Self::Login => Turn::Pipelined,
-            Self::Moving => Turn::Last,
-            Self::Blocking => Turn::With(RunKey::Copies),
+            Self::Write | Self::Login => StartRule::Pipelined,
+            Self::Moving => StartRule::Last,
+            Self::Blocking => StartRule::With(RunKey::Copies),
             Self::Relayed(shard) => {
-                Turn::With(RunKey::Shard(Owner::Shard(GroupId::new(shard.into()))))
+                StartRule::With(RunKey::Shard(Owner::Shard(GroupId::new(shard.into()))))
             }
-            Self::Publish => Turn::AfterEarlier,
-            Self::Subscribe => Turn::Between,
-            Self::Task => Turn::Alone,
+            Self::Publish => StartRule::AfterEarlier,
+            Self::Subscribe => StartRule::Between,
+            Self::Task => StartRule::Alone,
         }
     }
 }
@@ -82,17 +82,17 @@ impl Model {
         self.answer(slot, &reply);
     }
 
-    fn enter(&mut self, order: &mut Order<u64>, slot: u64, turn: Turn) {
-        if order.enter(slot, turn, &self.slots, self.lane.is_empty()) {
-            self.start(order, slot, turn);
+    fn enter(&mut self, order: &mut Order<u64>, slot: u64, rule: StartRule) {
+        if order.enter(slot, rule, &self.slots, self.lane.is_empty()) {
+            self.start(order, slot, rule);
         } else {
-            order.wait(slot, turn, slot);
+            order.wait(slot, rule, slot);
         }
     }
 
-    fn start(&mut self, order: &mut Order<u64>, slot: u64, turn: Turn) {
+    fn start(&mut self, order: &mut Order<u64>, slot: u64, rule: StartRule) {
         match self.kind(slot).unwrap() {
-            _ if turn == Turn::Alone => {
+            _ if rule == StartRule::Alone => {
                 order.begin_task(slot, &self.slots);
                 self.task = Some(slot);
             }
@@ -113,10 +113,10 @@ impl Model {
         if let Some(kind) = self.kind(self.slots.next_slot())
             && order.accepts_input(&self.slots)
             && (kind != Kind::Login || order.admits_login(&self.slots))
-            && order.admits(kind.turn(), &self.slots)
+            && order.admits(kind.rule(), &self.slots)
         {
             let slot = self.slots.open_command();
-            self.enter(order, slot, kind.turn());
+            self.enter(order, slot, kind.rule());
             order.expect_copy(kind == Kind::Blocking && self.kind(slot + 1) == Some(kind));
         }
     }
@@ -133,7 +133,7 @@ impl Model {
                 .pop_front_if(|slot| *slot == self.slots.next_reply()) =>
             {
                 order.expect_copy(false);
-                self.enter(order, slot, Turn::Alone);
+                self.enter(order, slot, StartRule::Alone);
             }
             2 if let Some((slot, _)) =
                 self.batch.pop_front_if(|_| order.close_batch(&self.slots)) =>
@@ -148,8 +148,8 @@ impl Model {
             1..5 => {}
             5.. => self.parse(order),
         }
-        while let Some((turn, slot)) = order.next_due(&self.slots) {
-            self.start(order, slot, turn);
+        while let Some((rule, slot)) = order.next_due(&self.slots) {
+            self.start(order, slot, rule);
         }
     }
 }

@@ -18,9 +18,9 @@ use kelp_wire::RespLimits;
 use crate::observe::{Activity, CommandResult, RequestKind};
 use crate::ports::connections::caller::Caller;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::commands::label_of;
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::clients::{Client, Delivery, SharedMessage};
 use crate::ports::redis_port::node::parameters::{Local, SLOW_MICROS};
 use crate::ports::redis_port::slot_use::SlotUse;
@@ -118,15 +118,15 @@ impl Recorder {
         context: &RedisContext,
         client: &Client,
         caller: &Caller,
-        mark: &Mark,
+        meta: &CommandMeta,
         took: Duration,
     ) {
         let observed = if self.observed.is_empty() {
             None
         } else {
-            self.observed.remove(&mark.slot)
+            self.observed.remove(&meta.slot)
         };
-        let Some(command) = mark.command else { return };
+        let Some(command) = meta.command else { return };
         let unix_seconds = || context.port.clock.wall().get() / 1_000;
         let spike_millis = context.parameters.get(Local::SpikeMillis);
         if spike_millis > 0 && took >= Duration::from_millis(spike_millis) {
@@ -137,7 +137,7 @@ impl Recorder {
                 unix_seconds: unix_seconds(),
                 took,
                 name: command.name,
-                key: mark.key,
+                key: meta.key,
                 words: observed,
                 address: caller.address(),
                 client_name: client.details().name.clone(),

@@ -32,19 +32,20 @@ use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::blocking::{Permits, wait_for_element};
 use crate::ports::redis_port::changes::changes;
+use crate::ports::redis_port::command_meta::{CommandMeta, Wait};
 use crate::ports::redis_port::connection::{Connection, Input, blocking_bytes};
 use crate::ports::redis_port::copies::{known_copies, wait_for_copies};
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::mark::{Mark, Wait};
-use crate::ports::redis_port::order::{RunKey, Turn};
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
+use crate::ports::redis_port::order::{RunKey, StartRule};
 use crate::ports::redis_port::pops::PutBack;
 use crate::ports::redis_port::relay::Relayed;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::{CommandLane, CommandOrder};
-use crate::ports::redis_port::state::Supply;
+use crate::ports::redis_port::state::Elements;
 
-/// A supply fails if its push is refused, or if apply defers the pop and another client is faster.
+/// A pop behind its push finds nothing if the push is refused, or if apply defers the pop and
+/// another client is faster.
 const NOT_SUPPLIED: &str =
     "it would block, but later commands of its pipeline were sent already; not executed";
 
@@ -55,7 +56,7 @@ pub(crate) struct Blocking {
     /// The memory of the largest command that was tried.
     call_bytes_max: usize,
     /// The commands of the run that have found nothing, in order.
-    empty: VecDeque<Mark>,
+    empty: VecDeque<CommandMeta>,
     /// An XREADGROUP that has received entries. So its group is not ahead of its stream, and the
     /// next XADD supplies it.
     served_reader: Option<Arc<Call>>,
@@ -76,40 +77,40 @@ impl Blocking {
         order.expect_copy(may_block && input[bytes..].starts_with(&input[..bytes]));
     }
 
-    /// Sees the outcome of a blocking command. It continues as that of `mark`, which becomes an
+    /// Sees the outcome of a blocking command. It continues as that of `meta`, which becomes an
     /// earlier command of its run if one has found nothing.
     pub(crate) fn tried(
         &mut self,
         order: &mut CommandOrder,
         replies: &Replies,
         pops: &mut Pops,
-        mark: &mut Mark,
+        meta: &mut CommandMeta,
         reply: &CommandReply,
     ) -> ControlFlow<Next> {
         if reply.status == ReplyStatus::NotFound {
-            pops.remove(mark.slot);
+            pops.remove(meta.slot);
             self.served_reader = None;
-            if !order.is_in_run(mark.slot) {
-                if !replies.slots.is_last(mark.slot) {
+            if !order.is_in_run(meta.slot) {
+                if !replies.slots.is_last(meta.slot) {
                     return ControlFlow::Break(Next::Refuse(Failure::unavailable(NOT_SUPPLIED)));
                 }
-                order.take_turn(mark.slot, Turn::With(RunKey::Copies), &replies.slots);
+                order.take_turn(meta.slot, StartRule::With(RunKey::Copies), &replies.slots);
             }
-            self.add_empty(*mark);
+            self.add_empty(*meta);
             return ControlFlow::Break(Next::Pending);
         }
-        if !order.is_in_run(mark.slot) {
+        if !order.is_in_run(meta.slot) {
             return ControlFlow::Continue(());
         }
         let is_served = reply.status == ReplyStatus::Ok && !reply.value.starts_with(b"-");
-        if mark.wait == Wait::Request && is_served {
+        if meta.wait == Wait::Request && is_served {
             self.served_reader.clone_from(&self.newest);
         }
-        if let Some(oldest) = self.empty.pop_front_if(|oldest| oldest.slot < mark.slot) {
-            if let Some(call) = pops.remove(mark.slot) {
+        if let Some(oldest) = self.empty.pop_front_if(|oldest| oldest.slot < meta.slot) {
+            if let Some(call) = pops.remove(meta.slot) {
                 pops.insert(oldest.slot, call);
             }
-            self.add_empty(std::mem::replace(mark, oldest));
+            self.add_empty(std::mem::replace(meta, oldest));
         }
         ControlFlow::Continue(())
     }
@@ -121,20 +122,20 @@ impl Blocking {
         lane: &CommandLane,
         order: &mut CommandOrder,
         replies: &Replies,
-    ) -> Option<(Mark, Next)> {
-        let is_due = |mark: &mut Mark| {
-            mark.slot == replies.slots.next_reply() && lane.in_flight_count() == 0
+    ) -> Option<(CommandMeta, Next)> {
+        let is_due = |meta: &mut CommandMeta| {
+            meta.slot == replies.slots.next_reply() && lane.in_flight_count() == 0
         };
-        let mark = self.empty.pop_front_if(is_due)?;
+        let meta = self.empty.pop_front_if(is_due)?;
         // No further copy may be tried before this one has its element.
         order.expect_copy(false);
         let call = self.newest.clone().expect("it was tried");
-        Some((mark, block(call, None)))
+        Some((meta, block(call, None)))
     }
 
     /// The memory that it keeps after its commands are answered.
     pub(crate) fn allocated(&self) -> usize {
-        2 * self.call_bytes_max + self.empty.capacity() * size_of::<Mark>()
+        2 * self.call_bytes_max + self.empty.capacity() * size_of::<CommandMeta>()
     }
 
     /// Records a command that has joined `group` of the lane. Returns whether it cannot block.
@@ -142,20 +143,20 @@ impl Blocking {
         &mut self,
         log: &mut Log,
         group: Option<u64>,
-        mark: &Mark,
+        meta: &CommandMeta,
         command: &Command,
         call: Arc<Call>,
         keys: &[Bytes],
     ) -> bool {
-        if mark.wait == Wait::Pop {
-            log.pops.insert(mark.slot, (&call).into());
+        if meta.wait == Wait::Pop {
+            log.pops.insert(meta.slot, (&call).into());
         }
         // The commands with a list of keys, unlike those with a count of keys, take one element.
         let takes_one = matches!(command.keys, Keys::Range(..));
-        let wanted = Supply::new(command.group, if takes_one { 1 } else { usize::MAX });
+        let wanted = Elements::new(command.group, if takes_one { 1 } else { usize::MAX });
         let footprints = keys.iter().map(|key| Footprint::of_key(call.database, key));
 
-        let has_element = log.supplies.take(group, footprints, wanted);
+        let has_element = log.pushed.take(group, footprints, wanted);
         let is_same =
             |served: &Arc<Call>| served.database == call.database && served.request == call.request;
         // Of several streams, only one is known to have had entries.
@@ -164,13 +165,13 @@ impl Blocking {
         let is_supplied = has_element && (command.group != Group::Stream || is_reader_ready());
 
         self.newest = Some(call);
-        self.call_bytes_max = self.call_bytes_max.max(mark.held_bytes);
+        self.call_bytes_max = self.call_bytes_max.max(meta.held_bytes);
         is_supplied
     }
 
-    fn add_empty(&mut self, mark: Mark) {
-        let at = self.empty.partition_point(|empty| empty.slot < mark.slot);
-        self.empty.insert(at, mark);
+    fn add_empty(&mut self, meta: CommandMeta) {
+        let at = self.empty.partition_point(|empty| empty.slot < meta.slot);
+        self.empty.insert(at, meta);
     }
 }
 
@@ -178,14 +179,14 @@ impl Blocking {
 pub(crate) fn keys_to_try(
     connection: &Connection,
     replies: &Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     command: &Command,
     call: &Call,
 ) -> Option<Vec<Bytes>> {
     let may_try = command.has(Flag::Write)
-        && mark.bytes <= GROUPED_BYTES_MAX
+        && meta.bytes <= GROUPED_BYTES_MAX
         && connection.input == Input::Open
-        && !replies.slots.is_silent(mark.slot);
+        && !replies.slots.is_silent(meta.slot);
     let queues = &connection.context.registry().waiting;
     // Clients that wait already come first.
     may_try
@@ -194,13 +195,17 @@ pub(crate) fn keys_to_try(
 }
 
 /// Starts WAIT or WAITAOF. Later commands need not wait for one that a majority satisfies.
-pub(crate) fn count_copies(connection: &Connection, mark: &mut Mark, words: Vec<Bytes>) -> Next {
+pub(crate) fn count_copies(
+    connection: &Connection,
+    meta: &mut CommandMeta,
+    words: Vec<Bytes>,
+) -> Next {
     match known_copies(&connection.context, &connection.client, &words) {
         Ok((_, false)) => {
-            mark.kind = RequestKind::Wait;
+            meta.kind = RequestKind::Wait;
             block(connection.single_call(words), None)
         }
-        known => Next::in_turn(Turn::AfterEarlier, |_, _| {
+        known => Next::in_turn(StartRule::AfterEarlier, |_, _| {
             Next::reply(known.map(|(reply, _)| reply))
         }),
     }
@@ -208,15 +213,15 @@ pub(crate) fn count_copies(connection: &Connection, mark: &mut Mark, words: Vec<
 
 /// Lets a command block after the earlier ones, in another shard if it is `relayed`.
 pub(crate) fn block(call: Arc<Call>, relayed: Option<Box<Relayed>>) -> Next {
-    Next::in_turn(Turn::Alone, |own, mark| {
-        block_now(&mut own.connection, &own.replies, mark, call, relayed)
+    Next::in_turn(StartRule::Alone, |own, meta| {
+        block_now(&mut own.connection, &own.replies, meta, call, relayed)
     })
 }
 
 fn block_now(
     connection: &mut Connection,
     replies: &Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     call: Arc<Call>,
     relayed: Option<Box<Relayed>>,
 ) -> Next {
@@ -230,7 +235,7 @@ fn block_now(
     connection.client.details().interrupt = Some(interrupt);
     connection.blocked = Some(Arc::clone(&call));
     let (context, client) = connection.handles();
-    let route = mark.command.map(|command| command.route);
+    let route = meta.command.map(|command| command.route);
     let origin = connection.origin();
     let relay = connection.numbers.as_ref().zip(connection.signals.clone());
     let permits = relay.map(|(numbers, signals)| Arc::new(Permits::new(signals, numbers.waited)));
@@ -252,12 +257,12 @@ fn block_now(
         })
     };
     Next::alone(work.map(|result| {
-        Next::then(|own, mark| {
+        Next::then(|own, meta| {
             unblocked(
                 &mut own.connection,
                 &mut own.replies,
                 &mut own.pass,
-                mark,
+                meta,
                 result,
             )
         })
@@ -267,8 +272,8 @@ fn block_now(
 fn unblocked(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
-    mark: &mut Mark,
+    pass: &mut InputPass,
+    meta: &mut CommandMeta,
     result: Result<PutBack>,
 ) -> Next {
     let call = connection.blocked.take().expect("it has blocked");
@@ -276,26 +281,26 @@ fn unblocked(
     (details.is_blocked, details.interrupt) = (false, None);
     drop(details);
     // The invalidation by the write that ended the wait may have been sent already.
-    if let Some(command) = mark.command {
+    if let Some(command) = meta.command {
         connection
             .recipient
             .invalidate_read(command, &call.request.commands[0]);
     }
     // The wait is not latency.
-    mark.started = pass.now(&connection.context);
+    meta.started = pass.now(&connection.context);
     match result {
         _ if connection.client.has_left() || connection.client.is_killed() => {
             Next::close(connection)
         }
         Ok(mut guard) => match guard.executed.take() {
-            Some(done) => deliver(replies, mark, &guard.call, done.reply, done.journaled),
+            Some(done) => deliver(replies, meta, &guard.call, done.reply, done.journaled),
             None => Next::close(connection),
         },
         Err(failure) if connection.is_cluster() => Next::Fail(failure),
         // Its slot may have left while it waited.
-        Err(failure) => Next::then(|own, mark| {
+        Err(failure) => Next::then(|own, meta| {
             own.relay
-                .keep(&mut own.order, &own.replies, mark, call, Vec::new());
+                .keep(&mut own.order, &own.replies, meta, call, Vec::new());
             Next::Fail(failure)
         }),
     }

@@ -8,9 +8,9 @@ use kelp_wire::RespArguments;
 use crate::observe::RequestKind;
 use crate::ports::connections::KeyStart;
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::command_meta::{CommandMeta, Wait};
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::mark::{Mark, Wait};
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::replies::Replies;
 
 /// The list of this many arguments is as small as the rest of a command's metadata.
@@ -24,7 +24,7 @@ pub(crate) struct Incoming<'a, 'input> {
     /// Whether it is a bulk delete.
     pub(crate) is_major: bool,
     /// Set if it has its reply slot already. A read that is answered at once never gets one.
-    pub(crate) mark: Option<Mark>,
+    pub(crate) meta: Option<CommandMeta>,
 }
 
 impl<'a, 'input> Incoming<'a, 'input> {
@@ -39,7 +39,7 @@ impl<'a, 'input> Incoming<'a, 'input> {
             arguments,
             bytes,
             is_major: false,
-            mark: None,
+            meta: None,
         }
     }
 
@@ -49,15 +49,15 @@ impl<'a, 'input> Incoming<'a, 'input> {
         &self,
         connection: &mut Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
-    ) -> Mark {
+        pass: &mut InputPass,
+    ) -> CommandMeta {
         let (command, sent) = (Some(self.command), self.arguments.sent);
-        let mut mark = match &self.mark {
+        let mut meta = match &self.meta {
             None => open_slot(connection, replies, pass, command, sent, self.bytes),
-            Some(mark) => Mark { command, ..*mark },
+            Some(meta) => CommandMeta { command, ..*meta },
         };
-        mark.is_major = self.is_major;
-        mark
+        meta.is_major = self.is_major;
+        meta
     }
 }
 
@@ -65,15 +65,15 @@ impl<'a, 'input> Incoming<'a, 'input> {
 pub(crate) fn open_slot(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     command: Option<&'static Command>,
     arguments: RespArguments<'_>,
     bytes: usize,
-) -> Mark {
+) -> CommandMeta {
     let has_key =
         command.is_some_and(|command| matches!(command.keys, Keys::OneKey | Keys::Range(1, ..)));
     let list_bytes = arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>();
-    let mark = Mark {
+    let meta = CommandMeta {
         slot: replies.slots.open_command(),
         command,
         kind: command.map_or(RequestKind::Other, |command| connection.kind_of(command)),
@@ -87,12 +87,12 @@ pub(crate) fn open_slot(
         is_relayed: false,
     };
     if let Some(numbers) = &mut connection.numbers {
-        numbers.slot = mark.slot;
+        numbers.slot = meta.slot;
     }
     pass.last_command = command;
-    replies.memory.in_flight_bytes += mark.held_bytes;
+    replies.memory.in_flight_bytes += meta.held_bytes;
     if replies.slots.len() == 1 {
-        replies.clock.begin(mark.started);
+        replies.clock.begin(meta.started);
     }
-    mark
+    meta
 }

@@ -25,16 +25,16 @@ use super::task::propose_alone;
 use crate::ports::connections::lane::GROUPED_BYTES_MAX;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::redis_port::blocking::Offers;
+use crate::ports::redis_port::blocking::AwaitedPushes;
+use crate::ports::redis_port::command_meta::{CommandMeta, Wait};
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::mark::{Mark, Wait};
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::pops::SentPop;
 use crate::ports::redis_port::proposal::{Purpose, is_deferred};
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::{CommandLane, CommandOrder};
-use crate::ports::redis_port::state::{Supplies, Supply};
+use crate::ports::redis_port::state::{Elements, PushedElements};
 use crate::ports::redis_port::steps::stage;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -47,8 +47,8 @@ pub(crate) struct Log {
     /// The slot of the last PUBLISH.
     last_publish: Option<u64>,
     pub(crate) pops: Pops,
-    pub(crate) supplies: Supplies,
-    offers: Offers,
+    pub(crate) pushed: PushedElements,
+    awaited_pushes: AwaitedPushes,
 }
 
 impl Log {
@@ -58,8 +58,8 @@ impl Log {
         &mut self,
         connection: &Connection,
         lane: &mut CommandLane,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         operations: &[OperationRef<'_>],
     ) {
         let database = connection.database;
@@ -68,9 +68,9 @@ impl Log {
             _ => Footprint::Everything,
         };
         enqueue(
-            connection, lane, pass, mark, database, operations, footprint,
+            connection, lane, pass, meta, database, operations, footprint,
         );
-        self.supplies.forget(footprint);
+        self.pushed.forget(footprint);
     }
 
     /// Encodes a small request straight from the input.
@@ -79,36 +79,36 @@ impl Log {
         &mut self,
         connection: &Connection,
         lane: &mut CommandLane,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         incoming: &Incoming<'_, '_>,
     ) {
         let (context, database) = (&connection.context, connection.database);
         let (command, sent) = (incoming.command, incoming.arguments.sent);
         let is_disk_full = pass.facts(context).admission.full_disk.is_some();
         self.encoded.clear();
-        Request::encode_command(sent.from(0), mark.version, is_disk_full, &mut self.encoded);
-        self.slot = Some(mark.slot);
+        Request::encode_command(sent.from(0), meta.version, is_disk_full, &mut self.encoded);
+        self.slot = Some(meta.slot);
         let key = sent.get(1).filter(|_| has_only_one_key(command));
         let (footprint, request) = (self.footprint_of(lane, database, key), &self.encoded);
         let operation = &[OperationRef::Redis { request }];
-        enqueue(connection, lane, pass, mark, database, operation, footprint);
-        if mark.wait == Wait::Pop {
-            self.supplies.forget(footprint);
+        enqueue(connection, lane, pass, meta, database, operation, footprint);
+        if meta.wait == Wait::Pop {
+            self.pushed.forget(footprint);
             let pop = SentPop::Encoded {
                 request: self.encoded[..].into(),
                 credential: connection.login.gate.actor().credential,
                 database,
                 is_move: command.pop() == Some(Pop::Move),
             };
-            return self.pops.insert(mark.slot, pop);
+            return self.pops.insert(meta.slot, pop);
         }
-        self.offers.note_sent(context, database, command, sent);
-        if self.supplies.is_on() {
-            let supply =
-                Supply::of(command, sent).filter(|_| !pass.facts(context).settings.is_full);
-            self.supplies
-                .note_write(lane.open_group(), footprint, supply);
+        self.awaited_pushes
+            .note_sent(context, database, command, sent);
+        if self.pushed.is_on() {
+            let added =
+                Elements::of(command, sent).filter(|_| !pass.facts(context).settings.is_full);
+            self.pushed.note_write(lane.open_group(), footprint, added);
         }
     }
 
@@ -118,16 +118,16 @@ impl Log {
         connection: &Connection,
         lane: &mut CommandLane,
         replies: &mut Replies,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         call: Arc<Call>,
     ) -> Result<()> {
-        let footprint = self.enqueue_call(connection, lane, replies, pass, mark, &call)?;
-        self.supplies.forget(footprint);
-        if mark.wait == Wait::Pop {
-            self.pops.insert(mark.slot, SentPop::Call(call));
+        let footprint = self.enqueue_call(connection, lane, replies, pass, meta, &call)?;
+        self.pushed.forget(footprint);
+        if meta.wait == Wait::Pop {
+            self.pops.insert(meta.slot, SentPop::Call(call));
         } else {
-            self.offers.note_call(&connection.context, &call);
+            self.awaited_pushes.note_call(&connection.context, &call);
             replies.slots.keep_for_repeat(call);
         }
         Ok(())
@@ -138,15 +138,15 @@ impl Log {
         &self,
         connection: &Connection,
         replies: &mut Replies,
-        mark: &Mark,
+        meta: &CommandMeta,
         outcome: WriteOutcome,
     ) -> Next {
         let WriteOutcome::Done { reply, .. } = &outcome else {
             return Next::NoReply(outcome);
         };
         let context = Arc::clone(&connection.context);
-        let repeatable = self.take_repeatable(connection, replies, mark.slot);
-        let staging = || mark.command.and_then(Command::staging);
+        let repeatable = self.take_repeatable(connection, replies, meta.slot);
+        let staging = || meta.command.and_then(Command::staging);
         match (reply.status, repeatable) {
             (_, Some(call)) if is_deferred(&outcome) => propose_alone(connection, call),
             (ReplyStatus::TransactionTooLarge, Some(call)) if call.staging().is_some() => {
@@ -168,23 +168,23 @@ impl Log {
         }
     }
 
-    /// Sends a call to the log. Returns its footprint, which the caller must report to the supplies.
+    /// Sends a call to the log. Returns its footprint, which the caller must report to `pushed`.
     pub(crate) fn enqueue_call(
         &mut self,
         connection: &Connection,
         lane: &mut CommandLane,
         replies: &mut Replies,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         call: &Call,
     ) -> Result<Footprint> {
         let (database, whole) = (call.database, &call.request);
-        let footprint = self.footprint_of(lane, database, only_key(mark, call));
+        let footprint = self.footprint_of(lane, database, only_key(meta, call));
         let mut send = |request: &[u8]| {
             let operation = &[OperationRef::Redis { request }];
-            enqueue(connection, lane, pass, mark, database, operation, footprint);
+            enqueue(connection, lane, pass, meta, database, operation, footprint);
         };
-        if !whole.is_transaction && !whole.reports_revision && mark.bytes <= GROUPED_BYTES_MAX {
+        if !whole.is_transaction && !whole.reports_revision && meta.bytes <= GROUPED_BYTES_MAX {
             self.slot = None;
             self.encoded.clear();
             let arguments = whole.commands[0].iter().map(|argument| &argument[..]);
@@ -207,10 +207,10 @@ impl Log {
     #[inline]
     pub(crate) fn end_pass(&mut self, connection: &Connection, lane: &mut CommandLane) {
         lane.submit_group();
-        if !self.offers.is_empty() {
-            let offers = std::mem::take(&mut self.offers);
+        if !self.awaited_pushes.is_empty() {
+            let awaited_pushes = std::mem::take(&mut self.awaited_pushes);
             if lane.submit_earlier() {
-                offers.propose_pops(&connection.context);
+                awaited_pushes.propose_pops(&connection.context);
             }
         }
     }
@@ -220,7 +220,7 @@ impl Log {
     }
 
     pub(crate) fn allocated(&self) -> usize {
-        self.encoded.capacity() + self.supplies.allocated()
+        self.encoded.capacity() + self.pushed.allocated()
     }
 
     /// Frees the buffer, unless its request is at or after the slot `next_reply`.
@@ -253,7 +253,7 @@ impl Log {
 
     /// Whether anything compares the key of the next write. If not, it need not be hashed.
     fn compares_keys(&self, lane: &CommandLane) -> bool {
-        lane.has_grouped_reads() || self.supplies.is_on()
+        lane.has_grouped_reads() || self.pushed.is_on()
     }
 
     fn footprint_of(&self, lane: &CommandLane, database: u8, key: Option<&[u8]>) -> Footprint {
@@ -276,8 +276,8 @@ pub(crate) fn whole_reply(outcome: &WriteOutcome) -> Option<&CommandReply> {
 fn enqueue(
     connection: &Connection,
     lane: &mut CommandLane,
-    pass: &mut Pass,
-    mark: &Mark,
+    pass: &mut InputPass,
+    meta: &CommandMeta,
     database: u8,
     operations: &[OperationRef<'_>],
     footprint: Footprint,
@@ -292,21 +292,21 @@ fn enqueue(
         for operation in operations {
             let head = operation
                 .head(database)
-                .numbered(numbers.map(|own| own.of(mark.slot)));
+                .numbered(numbers.map(|own| own.of(meta.slot)));
             head.encode_into(operation.body_bytes(), buffer);
             operation.encode_body_into(buffer);
         }
     };
     if matches!(operations, [only] if only.body_bytes() <= GROUPED_BYTES_MAX) {
-        lane.write_in_group(*mark, footprint, deadline, credential, encode);
+        lane.write_in_group(*meta, footprint, deadline, credential, encode);
     } else {
-        lane.write(*mark, Footprint::Everything, deadline, credential, encode);
+        lane.write(*meta, Footprint::Everything, deadline, credential, encode);
     }
 }
 
 /// The key of a call that can touch no other.
-pub(crate) fn only_key<'a>(mark: &Mark, call: &'a Call) -> Option<&'a [u8]> {
-    let (command, [arguments]) = (mark.command?, &call.request.commands[..]) else {
+pub(crate) fn only_key<'a>(meta: &CommandMeta, call: &'a Call) -> Option<&'a [u8]> {
+    let (command, [arguments]) = (meta.command?, &call.request.commands[..]) else {
         return None;
     };
     // As in EXISTS and BLPOP, whose keys are followed by nothing or by a timeout.

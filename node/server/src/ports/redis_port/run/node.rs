@@ -21,14 +21,14 @@ use kelp_wire::RespEncoder;
 
 use super::Next;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::mark::Mark;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::messages::send_messages_first;
 use crate::ports::redis_port::node::encoded;
 use crate::ports::redis_port::node::range::range;
-use crate::ports::redis_port::order::Turn;
+use crate::ports::redis_port::order::StartRule;
 use crate::ports::redis_port::outage::in_time;
-use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::publish::publish_message;
 use crate::ports::redis_port::record::audit_node_command;
@@ -44,23 +44,23 @@ const NOT_COUNTED: &str = "no leader has recorded the subscription; connect and 
 /// script or notification.
 pub(crate) fn start(
     connection: &Connection,
-    pass: &Pass,
-    turn: Turn,
+    pass: &InputPass,
+    rule: StartRule,
     command: &'static Command,
     node: NodeCommand,
     words: Vec<Bytes>,
 ) -> Next {
-    let run = move |own: &mut Scheduler, mark: &mut Mark| {
+    let run = move |own: &mut Scheduler, meta: &mut CommandMeta| {
         let (connection, replies, pass) = (&mut own.connection, &mut own.replies, &mut own.pass);
         let password = match node {
             NodeCommand::Server(ServerCommand::Sync) => return rdb::start(connection),
             NodeCommand::Server(ServerCommand::ConfigSet) => new_password(&words[2..]),
             _ => None,
         };
-        let reply = execute(connection, replies, pass, mark, command, node, words);
+        let reply = execute(connection, replies, pass, meta, command, node, words);
         match password {
             Some(password) => change_password(connection, password, reply),
-            None if turn == Turn::Alone => Next::alone(reply.map(Next::encoded)),
+            None if rule == StartRule::Alone => Next::alone(reply.map(Next::encoded)),
             None => Next::Spawn(reply.map(Next::encoded).boxed()),
         }
     };
@@ -69,18 +69,18 @@ pub(crate) fn start(
         || connection.is_sentinel()
         || connection.context.replica().raft.view_alone().is_some()
     {
-        return Next::in_turn(turn, run);
+        return Next::in_turn(rule, run);
     }
     let ((context, client), arrived) = (connection.handles(), pass.arrived());
     Next::alone(async move {
         let caught_up = context.catch_up().await;
-        Next::then(move |scheduler, mark| {
+        Next::then(move |scheduler, meta| {
             if caught_up.is_err() {
                 client.quit();
                 return Next::Fail(Failure::unavailable(NOT_COUNTED));
             }
             scheduler.pass.note_caught_up(arrived);
-            run(scheduler, mark)
+            run(scheduler, meta)
         })
     })
 }
@@ -89,8 +89,8 @@ pub(crate) fn start(
 pub(crate) fn finish_transaction(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
-    mark: &Mark,
+    pass: &mut InputPass,
+    meta: &CommandMeta,
     queue: Vec<Queued>,
     mut array: Bytes,
 ) -> Next {
@@ -106,7 +106,7 @@ pub(crate) fn finish_transaction(
                 node,
                 NodeCommand::Client(ClientCommand::Tracking | ClientCommand::Caching)
             );
-            let reply = execute(connection, replies, pass, mark, command, node, arguments);
+            let reply = execute(connection, replies, pass, meta, command, node, arguments);
             items.push(reply);
             continue;
         }
@@ -124,10 +124,10 @@ pub(crate) fn finish_transaction(
         Reply::decode(&mut array);
         items.push(std::future::ready(Ok(before[..before.len() - array.len()].into())).boxed());
     }
-    if let Some(exec) = mark.command {
+    if let Some(exec) = meta.command {
         connection.forget_caching(exec);
     }
-    let version = mark.version;
+    let version = meta.version;
     Next::alone(async move {
         let mut out = BytesMut::new();
         RespEncoder::new(&mut out, version).array(items.len());
@@ -145,8 +145,8 @@ pub(crate) fn finish_transaction(
 fn execute(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
-    mark: &Mark,
+    pass: &mut InputPass,
+    meta: &CommandMeta,
     command: &'static Command,
     node: NodeCommand,
     mut arguments: Vec<Bytes>,
@@ -175,10 +175,10 @@ fn execute(
         NodeCommand::Changes => unreachable!("it blocks, and no transaction queues it"),
         NodeCommand::Slow(own) => return encoded(call(arguments).slow(own), version),
         NodeCommand::Client(client) => {
-            connection.client_command(replies, mark, client, &arguments[2..])
+            connection.client_command(replies, meta, client, &arguments[2..])
         }
         NodeCommand::Connection(own) => {
-            connection_command(connection, replies, mark, own, &arguments[1..])
+            connection_command(connection, replies, meta, own, &arguments[1..])
         }
         NodeCommand::Subscribe(topic) => {
             let names = &arguments[1..];
@@ -188,7 +188,7 @@ fn execute(
             }
             let (now, recipient) = (pass.now(&connection.context), &mut connection.recipient);
             let reply = recipient.subscribe(command, topic, names, version, now);
-            replies.slots.force_reply(mark.slot);
+            replies.slots.force_reply(meta.slot);
             return once_counted(connection, reply);
         }
         NodeCommand::Unsubscribe(topic) => {
@@ -198,7 +198,7 @@ fn execute(
                 .unsubscribe(command, topic, names, version);
             // After these replies, a client in RESP2 would take a message for the reply to a command.
             send_messages_first(connection, replies);
-            replies.slots.force_reply(mark.slot);
+            replies.slots.force_reply(meta.slot);
             return std::future::ready(Ok(reply)).boxed();
         }
         // Only UNWATCH is queued, and EXEC has already forgotten the keys.
@@ -233,18 +233,18 @@ pub(crate) fn answer_at_once(
 
 pub(crate) fn publish(
     connection: &Connection,
-    mark: &Mark,
-    turn: Turn,
+    meta: &CommandMeta,
+    rule: StartRule,
     command: &'static Command,
     topic: Topic,
     arguments: &[Bytes],
 ) -> Next {
-    if mark.bytes > BODY_BYTES_MAX {
+    if meta.bytes > BODY_BYTES_MAX {
         return Next::Refuse(too_large());
     }
     let (channel, payload) = (arguments[1].clone(), arguments[2].clone());
     let database = connection.database;
-    Next::in_turn(turn, move |scheduler, _| {
+    Next::in_turn(rule, move |scheduler, _| {
         let (context, login) = (&scheduler.connection.context, &scheduler.connection.login);
         let words = [command.name.into(), channel.clone()];
         if let Err(error) = login.check_again(|own| own.check_in(database, command, &words)) {
@@ -283,8 +283,8 @@ fn change_password(
             Some(login) if reply.is_ok() => login.await,
             _ => None,
         };
-        Next::then(move |scheduler, mark| {
-            scheduler.proceed(mark, Next::encoded(reply));
+        Next::then(move |scheduler, meta| {
+            scheduler.proceed(meta, Next::encoded(reply));
             if scheduler.connection.login.gate.end_hold(credential) {
                 scheduler.connection.follow_user(&mut scheduler.replies);
             }
@@ -317,7 +317,7 @@ fn admit_node_command(
 fn connection_command(
     connection: &mut Connection,
     replies: &mut Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     command: ConnectionCommand,
     arguments: &[Bytes],
 ) -> Result<Reply> {
@@ -337,10 +337,10 @@ fn connection_command(
             replies.slots.reset_mode();
             connection.login.gate.log_out();
             connection.show_user();
-            replies.slots.force_reply(mark.slot);
+            replies.slots.force_reply(meta.slot);
             return Ok(Reply::simple("RESET"));
         }
-        ConnectionCommand::Monitor if mark.command.is_some_and(Command::is_exec) => {
+        ConnectionCommand::Monitor if meta.command.is_some_and(Command::is_exec) => {
             return Err(Failure::of(
                 "ERR MONITOR isn't allowed for DENY BLOCKING client",
             ));

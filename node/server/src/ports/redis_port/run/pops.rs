@@ -15,9 +15,9 @@ use kelp_state::Revision;
 
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::pops::{
     Abandoned, BySlot, Popped, PutBack, SentPop, is_isolated, journaled,
 };
@@ -53,14 +53,14 @@ impl Pops {
         &mut self,
         connection: &Connection,
         replies: &mut Replies,
-        mark: &Mark,
+        meta: &CommandMeta,
         outcome: WriteOutcome,
     ) -> Next {
-        let pop = self.waiting.remove(mark.slot);
+        let pop = self.waiting.remove(meta.slot);
         let pop = pop.expect("a pop waits until its only outcome");
         if let Some(reply) = whole_reply(&outcome) {
             let journaled = journaled(&connection.context, reply);
-            return deliver(replies, mark, pop, reply.value.clone(), journaled);
+            return deliver(replies, meta, pop, reply.value.clone(), journaled);
         }
         let (context, client) = connection.handles();
         match &outcome {
@@ -71,7 +71,7 @@ impl Pops {
                 }))
             }
             // Outside the lane, it can be sent again.
-            WriteOutcome::Done { .. } if replies.slots.is_last(mark.slot) => {
+            WriteOutcome::Done { .. } if replies.slots.is_last(meta.slot) => {
                 Next::alone(async move {
                     let call = pop.into_call();
                     let executed = context.propose(&call, Purpose::Pop(&client)).await;
@@ -134,9 +134,9 @@ impl Pops {
             return;
         }
         lane.drop_unsent_pops();
-        let waiting = lane.submitted().filter_map(|(token, mark)| {
-            let pop = self.waiting.remove(mark.slot)?;
-            Some((token, (mark.slot, pop)))
+        let waiting = lane.submitted().filter_map(|(token, meta)| {
+            let pop = self.waiting.remove(meta.slot)?;
+            Some((token, (meta.slot, pop)))
         });
         let abandoned = Abandoned {
             waiting: waiting.cold_collect(),
@@ -149,23 +149,23 @@ impl Pops {
 }
 
 /// Whether it is a pop whose client wants the reply.
-pub(crate) fn is_pop(replies: &Replies, mark: &Mark) -> bool {
-    mark.command.is_some_and(|command| command.pop().is_some())
-        && !replies.slots.is_silent(mark.slot)
+pub(crate) fn is_pop(replies: &Replies, meta: &CommandMeta) -> bool {
+    meta.command.is_some_and(|command| command.pop().is_some())
+        && !replies.slots.is_silent(meta.slot)
 }
 
 /// Replies, and keeps the elements of a pop until the reply is written.
 pub(crate) fn deliver(
     replies: &mut Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     pop: impl Into<SentPop>,
     reply: Bytes,
     journaled: Option<Revision>,
 ) -> Next {
-    if is_pop(replies, mark)
+    if is_pop(replies, meta)
         && let Some(popped) = Popped::of(pop, &reply, journaled)
     {
-        replies.slots.undelivered_mut().insert(mark.slot, popped);
+        replies.slots.undelivered_mut().insert(meta.slot, popped);
     }
     Next::Shared(reply)
 }
@@ -181,14 +181,14 @@ fn finish_pop(context: Arc<RedisContext>, call: Arc<Call>, result: Result<Execut
         call,
         executed,
     };
-    Next::then(move |own, mark| {
+    Next::then(move |own, meta| {
         let done = guard.executed.take().expect("it guards a result");
         if let Some((_, revision)) = done.position {
             own.connection.recipient.tracking.note_own_write(revision);
         }
         deliver(
             &mut own.replies,
-            mark,
+            meta,
             &guard.call,
             done.reply,
             done.journaled,

@@ -1,4 +1,4 @@
-//! The commands of a connection that other shards execute. Only `lanes` lets them pass its others.
+//! The commands of a connection that other shards execute. Only `parallel` lets them pass its others.
 //!
 //! ```text
 //! for one other shard      collects in a batch, which starts when all earlier commands are answered
@@ -11,7 +11,7 @@
 
 mod alone;
 pub(crate) mod batch;
-pub(crate) mod lanes;
+pub(crate) mod parallel_shards;
 mod round;
 
 use std::collections::VecDeque;
@@ -33,11 +33,11 @@ use super::transaction::WATCH;
 use crate::observe::RequestKind;
 use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::order::{RunKey, Turn};
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
+use crate::ports::redis_port::order::{RunKey, StartRule};
 use crate::ports::redis_port::plan::{Place, Plan};
 use crate::ports::redis_port::relay::{Relayed, may_block, starts_now};
 use crate::ports::redis_port::replies::Replies;
@@ -48,18 +48,18 @@ use crate::ports::shard::{Locality, Owner, is_spread};
 
 pub(crate) use alone::{exec_elsewhere, spread, watch_elsewhere};
 use batch::Batch;
-use lanes::{Lanes, RespOrder};
+use parallel_shards::{ParallelShards, RespOrder};
 pub(crate) use round::take_preamble;
 use round::turn_back;
 
 #[derive(Default)]
 pub(crate) struct Relay {
-    /// Those for whose next replies no task waits. Several only with `lanes`.
+    /// Those for whose next replies no task waits. Several only with `parallel`.
     batches: Vec<Batch>,
-    pub(crate) lanes: Option<Box<Lanes>>,
-    /// That of the command that was admitted last.
-    lane: Option<GroupId>,
-    kept: Option<Box<Kept>>,
+    pub(crate) parallel: Option<Box<ParallelShards>>,
+    /// The shard of the command that was admitted last, unless that is ordered.
+    shard: Option<GroupId>,
+    movable: Option<Box<MovableCommand>>,
 }
 
 /// What the order says of a command.
@@ -68,14 +68,14 @@ pub(crate) enum Admitted {
     Yes,
     /// It must be presented again.
     Later,
-    /// It is behind a lane that has failed.
+    /// It is behind a shard that has failed.
     Refused {
         is_ordered: bool,
     },
 }
 
 /// The last command, which follows its slot if this shard turns out not to serve that.
-struct Kept {
+struct MovableCommand {
     slot: u64,
     call: Arc<Call>,
     /// That of EXEC.
@@ -90,35 +90,37 @@ impl Relay {
         connection: &mut Connection,
         order: &mut CommandOrder,
         replies: &mut Replies,
-        pass: &mut Pass,
+        pass: &mut InputPass,
         plan: Plan,
         incoming: &mut Incoming<'_, '_>,
     ) -> Admitted {
         let (command, next_reply) = (incoming.command, replies.slots.next_reply());
         let slot = incoming
-            .mark
-            .map_or(replies.slots.next_slot(), |mark| mark.slot);
-        self.lane = self.lane_of(connection, order, replies, plan, command, slot);
-        let turn = match (self.lane, plan.place) {
-            (Some(_), _) => Turn::With(RunKey::Lanes),
-            (None, Place::Shard(target)) => turn_in_shard(&connection.context, command, target),
-            (None, _) => Turn::Pipelined,
+            .meta
+            .map_or(replies.slots.next_slot(), |meta| meta.slot);
+        self.shard = self.shard_of(connection, order, replies, plan, command, slot);
+        let rule = match (self.shard, plan.place) {
+            (Some(_), _) => StartRule::With(RunKey::ParallelShards),
+            (None, Place::Shard(target)) => {
+                start_rule_in_shard(&connection.context, command, target)
+            }
+            (None, _) => StartRule::Pipelined,
         };
         let awaited = self
-            .lanes
+            .parallel
             .as_ref()
-            .zip(self.lane)
-            .map_or(0, |(lanes, lane)| lanes.awaited_by(lane, command));
-        if !order.admits(turn, &replies.slots) || !order.admits_after(awaited, &replies.slots) {
+            .zip(self.shard)
+            .map_or(0, |(parallel, shard)| parallel.awaited_by(shard, command));
+        if !order.admits(rule, &replies.slots) || !order.admits_after(awaited, &replies.slots) {
             return Admitted::Later;
         }
-        if let Some(lanes) = &mut self.lanes {
-            if lanes.is_stopped(self.lane, command) {
-                lanes.note_refusal(connection, pass);
-                let is_ordered = self.lane.is_none();
+        if let Some(parallel) = &mut self.parallel {
+            if parallel.is_stopped(self.shard, command) {
+                parallel.note_refusal(connection, pass);
+                let is_ordered = self.shard.is_none();
                 return Admitted::Refused { is_ordered };
             }
-            lanes.note(self.lane, command, slot, next_reply);
+            parallel.note(self.shard, command, slot, next_reply);
         }
         if command.may_write() {
             note_written(connection, plan.locality);
@@ -127,26 +129,26 @@ impl Relay {
             complete_script(connection, plan.locality, incoming);
         }
         if plan.locality == Locality::MayMove && !connection.transaction.is_open() {
-            let mark = incoming.open(connection, replies, pass);
-            incoming.mark = Some(mark);
+            let meta = incoming.open(connection, replies, pass);
+            incoming.meta = Some(meta);
             let call = connection.single_call(incoming.arguments.words().to_vec());
-            self.keep(order, replies, &mark, call, Vec::new());
+            self.keep(order, replies, &meta, call, Vec::new());
         }
         Admitted::Yes
     }
 
-    /// Lets the stopped lanes run again if the input that has just begun is no part of their pipeline.
+    /// Lets the stopped shards run again if the input that has just begun is no part of their pipeline.
     #[inline]
     pub(crate) fn input_begins(&mut self, connection: &Connection, replies: &Replies) {
-        if let Some(lanes) = &mut self.lanes
+        if let Some(parallel) = &mut self.parallel
             && replies.is_drained()
         {
-            lanes.resume(connection.context.port.clock.monotonic());
+            parallel.resume(connection.context.port.clock.monotonic());
         }
     }
 
     /// `None` if the command is ordered. A relayed session keeps the order in which it gets its commands.
-    fn lane_of(
+    fn shard_of(
         &mut self,
         connection: &Connection,
         order: &CommandOrder,
@@ -155,20 +157,22 @@ impl Relay {
         command: &Command,
         slot: u64,
     ) -> Option<GroupId> {
-        let has_lanes =
+        let is_parallel =
             connection.context.order == RespOrder::Slot || mutant!("write_passes_other_lane");
-        if !has_lanes || connection.hops > 0 || connection.is_cluster() {
+        if !is_parallel || connection.hops > 0 || connection.is_cluster() {
             return None;
         }
         let shards = || connection.context.replica().raft.shard_state();
-        match (&mut self.lanes, order.open_batch(&replies.slots)) {
-            (None, _) => self.lanes = Some(Box::new(Lanes::new(shards()?, slot))),
+        match (&mut self.parallel, order.open_batch(&replies.slots)) {
+            (None, _) => self.parallel = Some(Box::new(ParallelShards::new(shards()?, slot))),
             // It may join that batch, and otherwise waits for it.
             (Some(_), Some(RunKey::Shard(_))) => return None,
-            (Some(lanes), None) if matches!(plan.place, Place::Shard(_)) => lanes.follow(shards()?),
+            (Some(parallel), None) if matches!(plan.place, Place::Shard(_)) => {
+                parallel.follow(shards()?);
+            }
             (Some(_), _) => {}
         }
-        self.lanes.as_ref()?.of(plan, command)
+        self.parallel.as_ref()?.of(plan, command)
     }
 
     /// Starts the command that was admitted last.
@@ -177,34 +181,34 @@ impl Relay {
         connection: &mut Connection,
         order: &mut CommandOrder,
         replies: &Replies,
-        mark: &mut Mark,
+        meta: &mut CommandMeta,
         call: Arc<Call>,
         target: Target,
     ) -> Next {
         if connection.numbers.is_some() {
             return turn_back(connection, target);
         }
-        let command = mark.command.expect("it has a plan");
+        let command = meta.command.expect("it has a plan");
         if is_batched(command) {
-            mark.is_relayed = true;
-            let batch = self.batch_for(connection, order, replies, mark.slot, target);
+            meta.is_relayed = true;
+            let batch = self.batch_for(connection, order, replies, meta.slot, target);
             batch.relayed.push(command, Arc::clone(&call), target);
             hold_if_pop(connection, &mut batch.relayed, command);
-            batch.commands.push_back((*mark, call));
+            batch.commands.push_back((*meta, call));
             return Next::Pending;
         }
-        let mut relayed = relayed(connection, mark, target, &call);
+        let mut relayed = relayed(connection, meta, target, &call);
         if may_block(command, &call.request.commands[0]) {
             hold_if_pop(connection, &mut relayed, command);
-            mark.kind = RequestKind::Wait;
+            meta.kind = RequestKind::Wait;
             return block(call, Some(relayed.into()));
         }
         Next::alone(async move {
             let result = relayed.next().await;
-            Next::then(move |scheduler, mark| {
+            Next::then(move |scheduler, meta| {
                 invalidate(
                     &scheduler.connection,
-                    mark.command,
+                    meta.command,
                     &call.request.commands[0],
                 );
                 answer_relayed(result)
@@ -217,17 +221,17 @@ impl Relay {
         &mut self,
         order: &mut CommandOrder,
         replies: &Replies,
-        mark: &Mark,
+        meta: &CommandMeta,
         call: Arc<Call>,
         queue: Vec<Queued>,
     ) {
-        self.kept = Some(Box::new(Kept {
-            slot: mark.slot,
+        self.movable = Some(Box::new(MovableCommand {
+            slot: meta.slot,
             call,
             queue,
         }));
         if !mutant!("repeat_moved_out_of_order") {
-            order.take_turn(mark.slot, Turn::Last, &replies.slots);
+            order.take_turn(meta.slot, StartRule::Last, &replies.slots);
         }
     }
 
@@ -237,40 +241,40 @@ impl Relay {
         connection: &mut Connection,
         order: &mut CommandOrder,
         replies: &Replies,
-        mark: &mut Mark,
+        meta: &mut CommandMeta,
         target: Target,
     ) -> Next {
-        let kept = self.kept.take_if(|kept| kept.slot == mark.slot);
-        let Some((kept, command)) = kept.zip(mark.command) else {
-            return refuse_moved(connection, mark, target);
+        let movable = self.movable.take_if(|movable| movable.slot == meta.slot);
+        let Some((movable, command)) = movable.zip(meta.command) else {
+            return refuse_moved(connection, meta, target);
         };
-        let Kept { call, queue, .. } = *kept;
+        let MovableCommand { call, queue, .. } = *movable;
         if connection.numbers.is_some() {
             turn_back(connection, target)
         } else if command.is_exec() {
-            exec_elsewhere(connection, mark, &call, queue, target, None)
+            exec_elsewhere(connection, meta, &call, queue, target, None)
         } else if starts_now(command, &call.request.commands[0]) {
-            refuse_moved(connection, mark, target)
+            refuse_moved(connection, meta, target)
         } else if command.route == WATCH {
-            watch_elsewhere(connection, mark, call, target)
+            watch_elsewhere(connection, meta, call, target)
         } else if is_spread(call.database, command, &call.request.commands[0]) {
-            spread(connection, mark, command, call.request.commands[0].clone())
+            spread(connection, meta, command, call.request.commands[0].clone())
         } else {
             // Nothing is behind it, so it runs beside no other command.
-            self.lane = None;
-            self.start(connection, order, replies, mark, call, target)
+            self.shard = None;
+            self.start(connection, order, replies, meta, call, target)
         }
     }
 
     #[inline]
     pub(crate) fn has_work(&self) -> bool {
-        !self.batches.is_empty() || self.kept.is_some()
+        !self.batches.is_empty() || self.movable.is_some()
     }
 
     /// Lets no further command join a batch.
     pub(crate) fn close_batches(&mut self, order: &mut CommandOrder, replies: &Replies) {
-        self.kept
-            .take_if(|kept| kept.slot < replies.slots.next_reply());
+        self.movable
+            .take_if(|movable| movable.slot < replies.slots.next_reply());
         if !self.batches.is_empty() {
             order.close_batch(&replies.slots);
         }
@@ -304,21 +308,21 @@ impl Relay {
         slot: u64,
         target: Target,
     ) -> &mut Batch {
-        let lane = self.lane;
+        let shard = self.shard;
         let key = order
             .open_batch(&replies.slots)
-            .unwrap_or_else(|| match lane {
-                Some(_) => RunKey::Lanes,
+            .unwrap_or_else(|| match shard {
+                Some(_) => RunKey::ParallelShards,
                 None => RunKey::Shard(owner_of(&connection.context, target)),
             });
-        order.take_turn(slot, Turn::With(key), &replies.slots);
-        if let Some(at) = self.batches.iter().position(|batch| batch.lane == lane) {
+        order.take_turn(slot, StartRule::With(key), &replies.slots);
+        if let Some(at) = self.batches.iter().position(|batch| batch.shard == shard) {
             return &mut self.batches[at];
         }
-        let lanes = self.lanes.as_ref().filter(|_| lane.is_some());
+        let parallel = self.parallel.as_ref().filter(|_| shard.is_some());
         self.batches.push_mut(Batch {
-            lane,
-            starts_at: Some(lanes.map_or(slot, |lanes| lanes.ordered_until)),
+            shard,
+            starts_at: Some(parallel.map_or(slot, |parallel| parallel.ordered_until)),
             relayed: relayed_of(connection),
             commands: VecDeque::new(),
         })
@@ -343,11 +347,11 @@ fn note_written(connection: &Connection, locality: Locality) {
 }
 
 /// The turn of a command for another shard.
-fn turn_in_shard(context: &RedisContext, command: &Command, target: Target) -> Turn {
+fn start_rule_in_shard(context: &RedisContext, command: &Command, target: Target) -> StartRule {
     if is_batched(command) {
-        Turn::With(RunKey::Shard(owner_of(context, target)))
+        StartRule::With(RunKey::Shard(owner_of(context, target)))
     } else {
-        Turn::Alone
+        StartRule::Alone
     }
 }
 
@@ -368,11 +372,16 @@ fn complete_script(
 }
 
 /// A call that travels alone.
-fn relayed(connection: &Connection, mark: &mut Mark, target: Target, call: &Arc<Call>) -> Relayed {
-    mark.is_relayed = true;
+fn relayed(
+    connection: &Connection,
+    meta: &mut CommandMeta,
+    target: Target,
+    call: &Arc<Call>,
+) -> Relayed {
+    meta.is_relayed = true;
     let mut relayed = relayed_of(connection);
     relayed.push(
-        mark.command.expect("it has a plan"),
+        meta.command.expect("it has a plan"),
         Arc::clone(call),
         target,
     );
@@ -403,9 +412,9 @@ fn answer_relayed(result: Result<Executed>) -> Next {
 }
 
 /// Replies with the place of `target`.
-fn refuse_moved(connection: &Connection, mark: &Mark, target: Target) -> Next {
+fn refuse_moved(connection: &Connection, meta: &CommandMeta, target: Target) -> Next {
     let (context, coverage) = (Arc::clone(&connection.context), connection.coverage());
-    let started = mark.started;
+    let started = meta.started;
     Next::Spawn(Box::pin(async move {
         let error = redirection(&context, target, coverage, started).await;
         Next::then(|scheduler, _| {

@@ -16,11 +16,11 @@ use kelp_state::CachedRequest;
 
 use super::Next;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::Pass;
-use crate::ports::redis_port::pass::TimeSlice;
+use crate::ports::redis_port::input_pass::InputPass;
+use crate::ports::redis_port::input_pass::TimeSlice;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::CommandLane;
 use crate::ports::redis_port::steps::{Sizing, bytes_in, store};
@@ -69,13 +69,13 @@ impl Staged {
         connection: &Connection,
         lane: &CommandLane,
         replies: &Replies,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         words: Vec<Bytes>,
     ) -> Next {
         let (context, call) = (&connection.context, connection.single_call(words));
         if call.staging() == Some(Staging::Payload) {
-            let is_small = is_small_restore(&mut pass.time_slice, mark, &call);
+            let is_small = is_small_restore(&mut pass.time_slice, meta, &call);
             return propose_or_store(context, call, is_small);
         }
         if !lane.is_writing() {
@@ -131,9 +131,9 @@ impl Staged {
     }
 }
 
-fn is_small_restore(time_slice: &mut TimeSlice, mark: &Mark, call: &Call) -> bool {
+fn is_small_restore(time_slice: &mut TimeSlice, meta: &CommandMeta, call: &Call) -> bool {
     let payload = &call.request.commands[0][3];
-    if mark.bytes > IN_FLIGHT_BYTES_MAX {
+    if meta.bytes > IN_FLIGHT_BYTES_MAX {
         return false;
     }
     payload.len() <= UNREAD_PAYLOAD_BYTES_MAX

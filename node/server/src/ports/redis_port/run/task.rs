@@ -25,7 +25,7 @@ pub(crate) fn start(
 ) -> Next {
     let (context, version) = (Arc::clone(&connection.context), connection.version);
     match work {
-        Work::Trial => try_on_view(connection, connection.single_call(words)),
+        Work::TryOnView => try_on_view(connection, connection.single_call(words)),
         Work::Proposal => propose_alone(connection, connection.single_call(words)),
         Work::Frequency => {
             let call = connection.single_call(words);

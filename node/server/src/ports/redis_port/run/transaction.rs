@@ -18,13 +18,13 @@ use kelp_state::shard::Target;
 use super::relay::{exec_elsewhere, watch_elsewhere};
 use super::script_calls::Observers;
 use super::{Next, node};
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::STATE_BYTES_FREE;
 use crate::ports::redis_port::execute::{Call, Executed, request_too_large};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
@@ -47,12 +47,12 @@ struct Exec {
 pub(crate) fn control(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
-    mark: &mut Mark,
+    pass: &mut InputPass,
+    meta: &mut CommandMeta,
     control: TransactionCommand,
 ) -> Next {
     let result = match control {
-        TransactionCommand::Exec => return exec(connection, replies, pass, mark),
+        TransactionCommand::Exec => return exec(connection, replies, pass, meta),
         TransactionCommand::Watch => unreachable!("it starts with its keys"),
         TransactionCommand::Multi => connection.transaction.begin(),
         TransactionCommand::Discard => connection.transaction.discard(),
@@ -68,11 +68,11 @@ pub(crate) fn control(
 pub(crate) fn queue(
     connection: &mut Connection,
     replies: &Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     command: &'static Command,
     arguments: Vec<Bytes>,
 ) -> Next {
-    let queued = Queued::new(command, arguments, mark.bytes);
+    let queued = Queued::new(command, arguments, meta.bytes);
     if let Err(error) = connection.may_hold(queued.bytes, &replies.memory) {
         let error = long_transaction_error(connection, &queued).unwrap_or(error);
         return Next::Reject(error);
@@ -84,7 +84,7 @@ pub(crate) fn queue(
 pub(crate) fn watch(
     connection: &mut Connection,
     replies: &Replies,
-    mark: &mut Mark,
+    meta: &mut CommandMeta,
     locality: Locality,
     command: &'static Command,
     arguments: Vec<Bytes>,
@@ -107,7 +107,7 @@ pub(crate) fn watch(
         .collect();
     if let Locality::Elsewhere(target) = locality {
         let call = connection.single_call(arguments);
-        return watch_elsewhere(connection, mark, call, target);
+        return watch_elsewhere(connection, meta, call, target);
     }
     let read = async move {
         let checked = context.view_for(credential, database, command, &arguments);
@@ -128,8 +128,8 @@ pub(crate) fn watch(
 fn exec(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
-    mark: &mut Mark,
+    pass: &mut InputPass,
+    meta: &mut CommandMeta,
 ) -> Next {
     let may_write = connection.transaction.may_write();
     let (queue, watched) = match connection.transaction.finish() {
@@ -139,7 +139,7 @@ fn exec(
     if let Some(text) = slot_refusal_of_queue(connection, &queue, watched.as_ref()) {
         return Next::Refuse(Failure::new(text));
     }
-    hold_until_answered(replies, mark, &queue);
+    hold_until_answered(replies, meta, &queue);
     let call = transaction_call(connection, &queue, watched.as_ref());
     let observers = Observers::of(connection, queue.iter().map(|queued| queued.command));
     Exec {
@@ -149,11 +149,16 @@ fn exec(
         may_write,
         observers,
     }
-    .start(connection, pass, mark)
+    .start(connection, pass, meta)
 }
 
 impl Exec {
-    fn start(mut self, connection: &Connection, pass: &mut Pass, mark: &mut Mark) -> Next {
+    fn start(
+        mut self,
+        connection: &Connection,
+        pass: &mut InputPass,
+        meta: &mut CommandMeta,
+    ) -> Next {
         let slots = pass.facts(&connection.context).slots;
         let Request {
             commands, watches, ..
@@ -163,7 +168,7 @@ impl Exec {
             && watches.is_empty()
             && shard::begins_in_first_shard(commands.iter().map(Vec::as_slice))
         {
-            return self.run_elsewhere(connection, mark, Target::FirstShard, None);
+            return self.run_elsewhere(connection, meta, Target::FirstShard, None);
         }
         let Some(slots) = slots.filter(|_| !connection.is_cluster()) else {
             return self.run_here(connection);
@@ -182,29 +187,29 @@ impl Exec {
                 Target::of_key(watch.database, &watch.key)
             }
             Locality::MayMove => {
-                return Next::then(|own, mark| {
+                return Next::then(|own, meta| {
                     let (call, queue) = (Arc::clone(&self.call), self.queue.clone());
                     own.relay
-                        .keep(&mut own.order, &own.replies, mark, call, queue);
+                        .keep(&mut own.order, &own.replies, meta, call, queue);
                     self.run_here(&own.connection)
                 });
             }
             Locality::Here | Locality::Spread => return self.run_here(connection),
         };
-        self.run_elsewhere(connection, mark, target, exchange)
+        self.run_elsewhere(connection, meta, target, exchange)
     }
 
     fn run_elsewhere(
         self,
         connection: &Connection,
-        mark: &mut Mark,
+        meta: &mut CommandMeta,
         target: Target,
         exchange: Option<Exchange>,
     ) -> Next {
         if let Some(observers) = self.observers {
             observers.note_unknown(connection);
         }
-        exec_elsewhere(connection, mark, &self.call, self.queue, target, exchange)
+        exec_elsewhere(connection, meta, &self.call, self.queue, target, exchange)
     }
 
     fn run_here(self, connection: &Connection) -> Next {
@@ -258,9 +263,9 @@ pub(crate) fn finish_transaction(
         Ok(Executed { reply, .. })
             if !is_simple(&queue) && matches!(reply[..], [b'*', b'0'..=b'9', ..]) =>
         {
-            Next::then(|own, mark| {
+            Next::then(|own, meta| {
                 let (connection, replies) = (&mut own.connection, &mut own.replies);
-                node::finish_transaction(connection, replies, &mut own.pass, mark, queue, reply)
+                node::finish_transaction(connection, replies, &mut own.pass, meta, queue, reply)
             })
         }
         result => answer(result),
@@ -311,10 +316,10 @@ fn long_transaction_error(connection: &Connection, next: &Queued) -> Option<Fail
 }
 
 /// Counts the commands of a long transaction towards the memory of its EXEC.
-fn hold_until_answered(replies: &mut Replies, mark: &mut Mark, queue: &[Queued]) {
+fn hold_until_answered(replies: &mut Replies, meta: &mut CommandMeta, queue: &[Queued]) {
     let bytes = argument_bytes(queue.iter());
     if bytes > STATE_BYTES_FREE {
-        mark.held_bytes += bytes;
+        meta.held_bytes += bytes;
         replies.memory.in_flight_bytes += bytes;
     }
 }

@@ -31,11 +31,11 @@ use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::login::Login;
+use crate::ports::redis_port::input_pass::TimeSlice;
 use crate::ports::redis_port::long_trial::shortage_failure;
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::TimeSlice;
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::replies::Replies;
@@ -72,9 +72,9 @@ impl View {
         lane: &mut CommandLane,
         replies: &mut Replies,
         time_slice: &mut TimeSlice,
-        (mark, mut read, view): (Mark, Read, Arc<StateView>),
+        (meta, mut read, view): (CommandMeta, Read, Arc<StateView>),
     ) -> Next {
-        if let Err(failure) = check_rights(&connection.login, &mark, &read) {
+        if let Err(failure) = check_rights(&connection.login, &meta, &read) {
             return Next::Refuse(failure);
         }
         if let Err(target) = check_served(connection, &mut read) {
@@ -84,14 +84,14 @@ impl View {
             &connection.login,
             replies,
             time_slice,
-            &mark,
+            &meta,
             &mut read,
             &view,
         ) {
             Attempt::Answered(next) => return next,
-            Attempt::Overdue => lane.repeat_later(mark, read, &view),
+            Attempt::Overdue => lane.repeat_later(meta, read, &view),
             Attempt::NeedsThread(class) => {
-                on_thread::start(lane, connection, class, (mark, read, view));
+                on_thread::start(lane, connection, class, (meta, read, view));
             }
         }
         Next::Pending
@@ -116,9 +116,14 @@ pub(crate) fn start(
 }
 
 /// Lets a read wait in the lane for a view.
-pub(crate) fn enqueue(connection: &Connection, lane: &mut CommandLane, mark: &Mark, read: Read) {
-    let deadline = mark.started + connection.context.outage.time_max(DEADLINE);
-    lane.read_in_group(*mark, deadline, read, |read| footprint_of_read(mark, read));
+pub(crate) fn enqueue(
+    connection: &Connection,
+    lane: &mut CommandLane,
+    meta: &CommandMeta,
+    read: Read,
+) {
+    let deadline = meta.started + connection.context.outage.time_max(DEADLINE);
+    lane.read_in_group(*meta, deadline, read, |read| footprint_of_read(meta, read));
 }
 
 pub(crate) fn served(result: Result<ServedRead, StateError>) -> Next {
@@ -133,8 +138,8 @@ pub(crate) fn served(result: Result<ServedRead, StateError>) -> Next {
 
 /// Checks the rights again, for a read that has its view. A request checks itself when it is executed.
 #[inline]
-fn check_rights(login: &Login, mark: &Mark, read: &Read) -> Result<()> {
-    login.check_again(|rights| match (read, mark.command) {
+fn check_rights(login: &Login, meta: &CommandMeta, read: &Read) -> Result<()> {
+    login.check_again(|rights| match (read, meta.command) {
         (Read::Get(database, key), _) => {
             rights.check_key(Action::Get, *database, key, KeyAccess::Read)
         }
@@ -169,10 +174,10 @@ fn check_served(connection: &Connection, read: &mut Read) -> Result<(), Target> 
 }
 
 /// The keys that decide the reply to a read.
-pub(crate) fn footprint_of_read(mark: &Mark, read: &Read) -> Footprint {
+pub(crate) fn footprint_of_read(meta: &CommandMeta, read: &Read) -> Footprint {
     match read {
         Read::Get(database, key) => Footprint::of_key(*database, key),
-        Read::Request(call) => only_key(mark, call).map_or(Footprint::Everything, |key| {
+        Read::Request(call) => only_key(meta, call).map_or(Footprint::Everything, |key| {
             Footprint::of_key(call.database, key)
         }),
         Read::Size(_) | Read::Keys(..) | Read::Scan(..) => Footprint::Everything,

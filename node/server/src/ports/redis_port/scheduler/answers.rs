@@ -15,9 +15,9 @@ use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::failure::{Effect, Failure, PORT_ERROR};
 use crate::ports::redis_port::answer::{Answer, put_outcome, write_failure};
+use crate::ports::redis_port::command_meta::{CommandMeta, Wait};
 use crate::ports::redis_port::execute::Executed;
 use crate::ports::redis_port::long_trial::shortage_failure;
-use crate::ports::redis_port::mark::{Mark, Wait};
 use crate::ports::redis_port::pops::is_isolated;
 use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::transaction::WATCH;
@@ -33,46 +33,46 @@ const SHORT_REPLY_BYTES: usize = 1 << 10;
 const BEHIND: &str = "an earlier command of this pipeline has failed; not executed";
 
 impl Scheduler {
-    pub(super) fn written(&mut self, mark: &Mark, answer: Answer, outcome: &WriteOutcome) {
+    pub(super) fn written(&mut self, meta: &CommandMeta, answer: Answer, outcome: &WriteOutcome) {
         match (write_failure(answer, outcome, &self.context.port), outcome) {
-            (Some(failure), WriteOutcome::NotExecuted(_)) => self.refuse(mark, failure),
-            (Some(failure), _) => self.fail(mark, failure),
-            (None, _) => self.append(mark, CommandResult::Success, |out| {
-                put_outcome(&mut RespEncoder::new(out, mark.version), answer, outcome);
+            (Some(failure), WriteOutcome::NotExecuted(_)) => self.refuse(meta, failure),
+            (Some(failure), _) => self.fail(meta, failure),
+            (None, _) => self.append(meta, CommandResult::Success, |out| {
+                put_outcome(&mut RespEncoder::new(out, meta.version), answer, outcome);
             }),
         }
     }
 
-    pub(super) fn answer(&mut self, mark: &Mark, reply: &Reply) {
+    pub(super) fn answer(&mut self, meta: &CommandMeta, reply: &Reply) {
         if matches!(reply, Reply::Error(_)) {
-            return self.answer_copy(mark, &reply.encode(mark.version));
+            return self.answer_copy(meta, &reply.encode(meta.version));
         }
-        self.append(mark, CommandResult::Success, |out| {
-            reply.encode_into(mark.version, out);
+        self.append(meta, CommandResult::Success, |out| {
+            reply.encode_into(meta.version, out);
         });
     }
 
     /// Like `answer`, with a short reply that is already encoded.
-    pub(super) fn answer_copy(&mut self, mark: &Mark, reply: &[u8]) {
+    pub(super) fn answer_copy(&mut self, meta: &CommandMeta, reply: &[u8]) {
         if reply.starts_with(b"-")
-            && let Some(failure) = failure_in(mark, reply)
+            && let Some(failure) = failure_in(meta, reply)
         {
-            return self.fail(mark, failure);
+            return self.fail(meta, failure);
         }
-        self.append(mark, CommandResult::Success, |out| {
+        self.append(meta, CommandResult::Success, |out| {
             out.extend_from_slice(reply);
         });
     }
 
-    pub(super) fn answer_shared(&mut self, mark: &Mark, reply: Bytes) {
+    pub(super) fn answer_shared(&mut self, meta: &CommandMeta, reply: Bytes) {
         if reply.len() <= SHORT_REPLY_BYTES {
-            self.answer_copy(mark, &reply);
+            self.answer_copy(meta, &reply);
         } else {
-            self.answer_encoded(mark, reply.into());
+            self.answer_encoded(meta, reply.into());
         }
     }
 
-    pub(super) fn answer_encoded(&mut self, mark: &Mark, reply: BytesMut) {
+    pub(super) fn answer_encoded(&mut self, meta: &CommandMeta, reply: BytesMut) {
         let unsent = self.replies.memory.output.len() + self.replies.slots.bytes() + reply.len();
         if reply.len() > SHORT_REPLY_BYTES
             && unsent > SMALL_REPLY_BYTES
@@ -80,61 +80,61 @@ impl Scheduler {
         {
             self.replies.memory.note_refusal();
             let text = "the command was executed, but this node has no memory for its reply";
-            return self.fail(mark, Failure::executed(text));
+            return self.fail(meta, Failure::executed(text));
         }
-        self.answer_reserved(mark, reply);
+        self.answer_reserved(meta, reply);
     }
 
-    pub(super) fn answer_reserved(&mut self, mark: &Mark, reply: BytesMut) {
+    pub(super) fn answer_reserved(&mut self, meta: &CommandMeta, reply: BytesMut) {
         if reply.starts_with(b"-") {
-            return self.answer_copy(mark, &reply);
+            return self.answer_copy(meta, &reply);
         }
         self.replies
             .slots
-            .answer_with(mark.slot, &mut self.replies.memory.output, reply);
-        self.finished(mark, CommandResult::Success);
+            .answer_with(meta.slot, &mut self.replies.memory.output, reply);
+        self.finished(meta, CommandResult::Success);
     }
 
-    pub(super) fn answer_read(&mut self, mark: &Mark, reply: BytesMut) {
+    pub(super) fn answer_read(&mut self, meta: &CommandMeta, reply: BytesMut) {
         let is_short = reply.len() <= USUAL_REPLY_BYTES || self.replies.memory.has_budget();
         if is_short && reply.len() <= self.replies.memory.reply_bytes_free() {
-            self.answer_reserved(mark, reply);
+            self.answer_reserved(meta, reply);
         } else {
             self.replies.memory.note_refusal();
-            self.refuse(mark, shortage_failure(Shortage::Busy));
+            self.refuse(meta, shortage_failure(Shortage::Busy));
         }
     }
 
-    pub(super) fn executed(&mut self, mark: &Mark, executed: Executed) {
+    pub(super) fn executed(&mut self, meta: &CommandMeta, executed: Executed) {
         let Some((_, revision)) = executed.position else {
-            return self.answer_read(mark, executed.reply.into());
+            return self.answer_read(meta, executed.reply.into());
         };
         self.connection.recipient.tracking.note_own_write(revision);
-        self.answer_encoded(mark, executed.reply.into());
+        self.answer_encoded(meta, executed.reply.into());
     }
 
-    pub(super) fn refuse(&mut self, mark: &Mark, failure: Failure) {
-        self.report(mark, failure, CommandResult::Refusal);
+    pub(super) fn refuse(&mut self, meta: &CommandMeta, failure: Failure) {
+        self.report(meta, failure, CommandResult::Refusal);
     }
 
-    pub(super) fn fail(&mut self, mark: &Mark, failure: Failure) {
-        self.report(mark, failure, CommandResult::Failure);
+    pub(super) fn fail(&mut self, meta: &CommandMeta, failure: Failure) {
+        self.report(meta, failure, CommandResult::Failure);
     }
 
-    pub(crate) fn reject(&mut self, mark: &Mark, mut error: Failure) {
+    pub(crate) fn reject(&mut self, meta: &CommandMeta, mut error: Failure) {
         self.connection.transaction.note_refusal();
         if self.connection.hops > 0 {
             self.connection.transaction.note_cause(&error);
         }
-        if mark.command.is_some_and(Command::is_exec) {
+        if meta.command.is_some_and(Command::is_exec) {
             self.connection.transaction.clear();
             error = error.discarding();
-        } else if mark.command.is_some_and(|command| command.route == WATCH)
+        } else if meta.command.is_some_and(|command| command.route == WATCH)
             && self.connection.login.gate.user().is_some()
         {
             self.connection.fail_watch();
         }
-        self.refuse(mark, error);
+        self.refuse(meta, error);
     }
 
     /// Counts a failure if the node has closed the connection on a waiting command because it cannot
@@ -183,82 +183,82 @@ impl Scheduler {
         }
     }
 
-    /// Refuses a command behind a lane that has failed. One that `is_ordered` stops all later ones.
-    pub(crate) fn refuse_behind_lane(&mut self, mark: &Mark, is_ordered: bool) {
+    /// Refuses a command behind a shard that has failed. One that `is_ordered` stops all later ones.
+    pub(crate) fn refuse_behind_shard(&mut self, meta: &CommandMeta, is_ordered: bool) {
         if is_ordered {
-            self.stop_pipeline(mark);
+            self.stop_pipeline(meta);
         }
-        self.reject(mark, self.connection.stalled(Failure::unavailable(BEHIND)));
+        self.reject(meta, self.connection.stalled(Failure::unavailable(BEHIND)));
     }
 
     /// Refuses a command that has waited for its turn behind one that has failed.
-    pub(crate) fn refuse_behind_failure(&mut self, mut mark: Mark) {
+    pub(crate) fn refuse_behind_failure(&mut self, mut meta: CommandMeta) {
         let failure = self.behind_failure();
-        mark.is_major = false;
-        self.reject(&mark, failure);
+        meta.is_major = false;
+        self.reject(&meta, failure);
     }
 
     /// Every failure of a command ends here.
     #[cold]
-    fn report(&mut self, mark: &Mark, failure: Failure, result: CommandResult) {
-        if let Some(popped) = self.replies.slots.undelivered_mut().remove(mark.slot) {
+    fn report(&mut self, meta: &CommandMeta, failure: Failure, result: CommandResult) {
+        if let Some(popped) = self.replies.slots.undelivered_mut().remove(meta.slot) {
             popped.put_back(&self.context);
         }
         match (failure.effect, self.context.outage.reconnects()) {
             (Effect::Moved(target), _) => {
-                let redirect = Next::then(move |own, mark| {
+                let redirect = Next::then(move |own, meta| {
                     let (connection, order) = (&mut own.connection, &mut own.order);
                     own.relay
-                        .redirect(connection, order, &own.replies, mark, target)
+                        .redirect(connection, order, &own.replies, meta, target)
                 });
-                self.defer(mark, redirect);
+                self.defer(meta, redirect);
             }
-            (Effect::Unknown | Effect::Executed, false) if mark.is_relayed => {
+            (Effect::Unknown | Effect::Executed, false) if meta.is_relayed => {
                 // A later write could pass it through another node of that shard.
                 self.connection.client.quit();
-                self.append_error(mark, failure, result);
+                self.append_error(meta, failure, result);
             }
             (Effect::Unknown, false)
-                if mark.kind == RequestKind::Write
+                if meta.kind == RequestKind::Write
                     && self.pass.facts(&self.context).slots.is_some()
                     && !self.connection.is_cluster() =>
             {
                 // A later write could pass it in another shard.
                 self.connection.client.quit();
                 let now = self.pass.now(&self.context);
-                self.replies.pipeline.fail(mark.slot, now, |_| false);
-                self.append_error(mark, failure, result);
+                self.replies.pipeline.fail(meta.slot, now, |_| false);
+                self.append_error(meta, failure, result);
             }
-            (Effect::Final, _) | (_, false) => self.append_error(mark, failure, result),
+            (Effect::Final, _) | (_, false) => self.append_error(meta, failure, result),
             (effect, true) => {
                 // First, so that only the writes that were sent can overtake it.
-                self.stop_pipeline(mark);
+                self.stop_pipeline(meta);
                 // After CLIENT REPLY OFF, the client would not learn that its next commands are refused.
                 let is_heard = self.replies.slots.is_on();
-                if effect == Effect::NotExecuted && is_heard && !self.may_be_overtaken(mark) {
+                if effect == Effect::NotExecuted && is_heard && !self.may_be_overtaken(meta) {
                     let stalled = self.connection.stalled(failure);
-                    return self.append_error(mark, stalled, CommandResult::Refusal);
+                    return self.append_error(meta, stalled, CommandResult::Refusal);
                 }
                 // Its slot stays open, or the client would take a later reply for this one.
                 self.connection.client.quit();
-                self.replies.slots.close_at(mark.slot);
+                self.replies.slots.close_at(meta.slot);
                 self.context.metrics.count_cause(failure.cause());
-                self.finished(mark, CommandResult::Failure);
+                self.finished(meta, CommandResult::Failure);
             }
         }
     }
 
     /// Times out all commands in flight, so that those that were not sent never are.
-    fn stop_pipeline(&mut self, mark: &Mark) {
+    fn stop_pipeline(&mut self, meta: &CommandMeta) {
         let now = self.pass.now(&self.context);
         let (pipeline, slots) = (&mut self.replies.pipeline, &self.replies.slots);
         let (is_first, is_last) = (!pipeline.has_failed(), |slot| slots.is_last(slot));
         // A shard that is down must not stop the reads of the others.
-        let is_alone = mark.is_relayed && self.lane.in_flight_count() == 0;
-        if is_alone && is_plain_read(mark.command) && pipeline.fail_read(mark.slot, now, is_last) {
+        let is_alone = meta.is_relayed && self.lane.in_flight_count() == 0;
+        if is_alone && is_plain_read(meta.command) && pipeline.fail_read(meta.slot, now, is_last) {
             return;
         }
-        pipeline.fail(mark.slot, now, is_last);
+        pipeline.fail(meta.slot, now, is_last);
         if is_first {
             self.lane.mailbox().failed();
             self.lane.give_up(now);
@@ -268,23 +268,23 @@ impl Scheduler {
 
     /// Whether a later write was executed, or may be. A write does not wait for the reply to a read,
     /// but the proposer refuses it with an earlier write.
-    fn may_be_overtaken(&self, mark: &Mark) -> bool {
-        self.replies.pipeline.has_executed_after(mark.slot)
-            || (mark.wait == Wait::Read
+    fn may_be_overtaken(&self, meta: &CommandMeta) -> bool {
+        self.replies.pipeline.has_executed_after(meta.slot)
+            || (meta.wait == Wait::Read
                 && self
                     .lane
                     .submitted()
-                    .any(|(_, write)| write.slot > mark.slot))
+                    .any(|(_, write)| write.slot > meta.slot))
     }
 
-    fn append_error(&mut self, mark: &Mark, failure: Failure, result: CommandResult) {
+    fn append_error(&mut self, meta: &CommandMeta, failure: Failure, result: CommandResult) {
         self.context.metrics.count_cause(failure.cause());
         self.context.statistics.count_error(&failure);
         let is_marked = self.connection.numbers.is_some()
             && (failure.is_in_doubt() || failure.cause().is_transient());
-        self.append(mark, result, |out| {
+        self.append(meta, result, |out| {
             let start = out.len();
-            Reply::from(failure).encode_into(mark.version, out);
+            Reply::from(failure).encode_into(meta.version, out);
             if is_marked {
                 out[start] = PORT_ERROR;
             }
@@ -293,27 +293,32 @@ impl Scheduler {
 
     /// Replies with what `encode` appends.
     #[inline]
-    fn append(&mut self, mark: &Mark, result: CommandResult, encode: impl FnOnce(&mut BytesMut)) {
+    fn append(
+        &mut self,
+        meta: &CommandMeta,
+        result: CommandResult,
+        encode: impl FnOnce(&mut BytesMut),
+    ) {
         self.replies
             .slots
-            .answer(mark.slot, &mut self.replies.memory.output, encode);
-        self.finished(mark, result);
+            .answer(meta.slot, &mut self.replies.memory.output, encode);
+        self.finished(meta, result);
     }
 
-    fn finished(&mut self, mark: &Mark, result: CommandResult) {
+    fn finished(&mut self, meta: &CommandMeta, result: CommandResult) {
         // A read is executed within the pass, and may be slow.
-        let now = if mark.wait == Wait::Read {
+        let now = if meta.wait == Wait::Read {
             self.context.port.clock.monotonic()
         } else {
             self.pass.now(&self.context)
         };
-        self.replies.finished(&self.connection, mark, result, now);
+        self.replies.finished(&self.connection, meta, result, now);
     }
 }
 
 #[cold]
-fn failure_in(mark: &Mark, reply: &[u8]) -> Option<Failure> {
-    if mark
+fn failure_in(meta: &CommandMeta, reply: &[u8]) -> Option<Failure> {
+    if meta
         .command
         .is_some_and(|command| command.group == Group::Scripting)
     {

@@ -12,24 +12,24 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::Scheduler;
 use crate::base::task;
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::order::{Order, Turn};
+use crate::ports::redis_port::command_meta::CommandMeta;
+use crate::ports::redis_port::order::{Order, StartRule};
 use crate::ports::redis_port::run::{Continuation, Next};
 
 /// The order of a session, with the steps of the commands that wait in it.
-pub(crate) type CommandOrder = Order<Box<(Mark, Continuation)>>;
+pub(crate) type CommandOrder = Order<Box<(CommandMeta, Continuation)>>;
 
 /// Takes the result of a task.
-type Handler = fn(&mut Scheduler, &mut Mark, Next);
+type Handler = fn(&mut Scheduler, &mut CommandMeta, Next);
 
 /// Boxed, because the channel of each connection allocates space for many.
-type Finished = Box<(Mark, Next, Handler)>;
+type Finished = Box<(CommandMeta, Next, Handler)>;
 
 /// Each queue has at most one step for each command in flight.
 ///
 /// Invariant: a step that is ready runs within its pass. Asserted in `end_pass`.
 pub(super) struct Tasks {
-    ready: VecDeque<(Mark, Next)>,
+    ready: VecDeque<(CommandMeta, Next)>,
     finished: (UnboundedSender<Finished>, UnboundedReceiver<Finished>),
 }
 
@@ -63,28 +63,28 @@ impl Scheduler {
 
     pub(crate) fn finish_tasks(&mut self) {
         while let Ok(finished) = self.tasks.finished.1.try_recv() {
-            let (mut mark, next, handler) = *finished;
+            let (mut meta, next, handler) = *finished;
             self.pass.forget_facts();
-            handler(self, &mut mark, next);
+            handler(self, &mut meta, next);
             self.settle();
         }
     }
 
     /// The turn of the command has come. No later one starts before `work` has ended.
-    pub(crate) fn spawn_alone(&mut self, mark: &mut Mark, work: BoxFuture<'static, Next>) {
-        self.order.begin_task(mark.slot, &self.replies.slots);
-        self.spawn(mark, work, |scheduler, mark, next| {
+    pub(crate) fn spawn_alone(&mut self, meta: &mut CommandMeta, work: BoxFuture<'static, Next>) {
+        self.order.begin_task(meta.slot, &self.replies.slots);
+        self.spawn(meta, work, |scheduler, meta, next| {
             scheduler.order.end_task();
             let now = scheduler.pass.now(&scheduler.context);
             scheduler.replies.clock.begin(now);
-            scheduler.proceed(mark, next);
+            scheduler.proceed(meta, next);
         });
     }
 
     /// If `work` is ready at once, it needs no task.
     pub(super) fn spawn(
         &mut self,
-        mark: &mut Mark,
+        meta: &mut CommandMeta,
         mut work: BoxFuture<'static, Next>,
         handler: Handler,
     ) {
@@ -92,53 +92,58 @@ impl Scheduler {
         // The work may start MONITOR or a pause, or set a parameter.
         self.pass.forget_facts();
         if let Some(next) = (&mut work).now_or_never() {
-            return handler(self, mark, next);
+            return handler(self, meta, next);
         }
-        let (mark, finished) = (*mark, self.tasks.finished.0.clone());
+        let (meta, finished) = (*meta, self.tasks.finished.0.clone());
         let client = Arc::clone(&self.connection.client);
         task::spawn(async move {
-            if finished.send(Box::new((mark, work.await, handler))).is_ok() {
+            if finished.send(Box::new((meta, work.await, handler))).is_ok() {
                 client.wake();
             }
         });
     }
 
-    pub(super) fn queue_in_turn(&mut self, mark: &Mark, turn: Turn, step: Continuation) {
+    pub(super) fn queue_in_turn(
+        &mut self,
+        meta: &CommandMeta,
+        rule: StartRule,
+        step: Continuation,
+    ) {
         let is_lane_idle = self.lane.in_flight_count() == 0;
         let slots = &self.replies.slots;
-        if self.order.enter(mark.slot, turn, slots, is_lane_idle) {
-            self.defer(mark, Next::Then(step));
+        if self.order.enter(meta.slot, rule, slots, is_lane_idle) {
+            self.defer(meta, Next::Then(step));
         } else {
-            self.order.wait(mark.slot, turn, Box::new((*mark, step)));
+            self.order.wait(meta.slot, rule, Box::new((*meta, step)));
         }
     }
 
     /// Like `proceed`, right after the present step.
-    pub(super) fn defer(&mut self, mark: &Mark, next: Next) {
-        self.tasks.ready.push_back((*mark, next));
+    pub(super) fn defer(&mut self, meta: &CommandMeta, next: Next) {
+        self.tasks.ready.push_back((*meta, next));
     }
 
-    pub(super) fn run_step(&mut self, mark: &mut Mark, step: Continuation) {
-        let next = step(self, mark);
-        self.proceed(mark, next);
+    pub(super) fn run_step(&mut self, meta: &mut CommandMeta, step: Continuation) {
+        let next = step(self, meta);
+        self.proceed(meta, next);
     }
 
     /// A command that has started continues before another one starts.
     #[inline(never)]
     fn run_steps(&mut self) {
         loop {
-            while let Some((mut mark, next)) = self.tasks.ready.pop_front() {
-                self.proceed(&mut mark, next);
+            while let Some((mut meta, next)) = self.tasks.ready.pop_front() {
+                self.proceed(&mut meta, next);
             }
-            let Some((turn, waiting)) = self.order.next_due(&self.replies.slots) else {
+            let Some((rule, waiting)) = self.order.next_due(&self.replies.slots) else {
                 return;
             };
-            if turn != Turn::AfterEarlier {
+            if rule != StartRule::AfterEarlier {
                 // It has held the input, which this pass may not parse again.
                 self.connection.client.wake();
             }
-            let (mut mark, step) = *waiting;
-            self.run_step(&mut mark, step);
+            let (mut meta, step) = *waiting;
+            self.run_step(&mut meta, step);
         }
     }
 }

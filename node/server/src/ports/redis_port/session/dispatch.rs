@@ -8,7 +8,7 @@ use super::{given_away, guard, obstacles, rights, sentinel_mode};
 use crate::ports::connections::connection::Flow;
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::arguments::Arguments;
-use crate::ports::redis_port::order::Turn;
+use crate::ports::redis_port::order::StartRule;
 use crate::ports::redis_port::plan::{Obstacle, Passed, plan};
 use crate::ports::redis_port::record::record;
 use crate::ports::redis_port::run::incoming::{Incoming, open_slot};
@@ -103,8 +103,8 @@ pub(super) fn reject(
     failure: Failure,
 ) {
     let (connection, replies) = (&mut scheduler.connection, &mut scheduler.replies);
-    let mark = open_slot(connection, replies, &mut scheduler.pass, row, sent, bytes);
-    scheduler.reject(&mark, failure);
+    let meta = open_slot(connection, replies, &mut scheduler.pass, row, sent, bytes);
+    scheduler.reject(&meta, failure);
 }
 
 /// Plans a command and starts it. It may have to be presented again, so nothing before the order's
@@ -138,12 +138,12 @@ pub(super) fn start(
             Admitted::Yes => {}
             Admitted::Later => return Taken::Later,
             Admitted::Refused { is_ordered } => {
-                let mark = scheduler.open(incoming);
-                scheduler.refuse_behind_lane(&mark, is_ordered);
+                let meta = scheduler.open(incoming);
+                scheduler.refuse_behind_shard(&meta, is_ordered);
                 return Taken::Yes;
             }
         }
-    } else if !order.admits(Turn::Pipelined, &replies.slots) {
+    } else if !order.admits(StartRule::Pipelined, &replies.slots) {
         return Taken::Later;
     }
     record(connection, replies, pass, plan, incoming);

@@ -14,11 +14,11 @@ use super::dispatch::{self, Taken};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::{Connection, Input};
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::cluster::topology::served_slots;
 use crate::ports::redis_port::node::sentinel::check_rights;
-use crate::ports::redis_port::order::Turn;
+use crate::ports::redis_port::order::StartRule;
 use crate::ports::redis_port::plan::{Obstacle, Passed, counts_as_write};
 use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::incoming::Incoming;
@@ -45,24 +45,24 @@ pub(super) fn meet(
         Obstacle::NotServed(..) | Obstacle::Paused => {
             if !scheduler
                 .order
-                .admits(Turn::Alone, &scheduler.replies.slots)
+                .admits(StartRule::Alone, &scheduler.replies.slots)
             {
                 return Taken::Later;
             }
-            let (mut mark, words) = (scheduler.open(incoming), incoming.arguments.take_words());
+            let (mut meta, words) = (scheduler.open(incoming), incoming.arguments.take_words());
             let connection = &mut scheduler.connection;
             let next = match obstacle {
                 Obstacle::NotServed(served, target) => {
-                    wait_or_turn_away(connection, mark.started, words, served, target)
+                    wait_or_turn_away(connection, meta.started, words, served, target)
                 }
                 _ => wait_for_pause(connection, incoming.command, words),
             };
-            scheduler.proceed(&mut mark, next);
+            scheduler.proceed(&mut meta, next);
             return Taken::Yes;
         }
     };
-    let mark = scheduler.open(incoming);
-    scheduler.reject(&mark, failure);
+    let meta = scheduler.open(incoming);
+    scheduler.reject(&meta, failure);
     Taken::Yes
 }
 
@@ -86,11 +86,11 @@ fn wait_for_pause(connection: &mut Connection, command: &Command, arguments: Vec
             _ = cancelled => false,
         };
         client.details().is_blocked = false;
-        Next::then(move |scheduler, mark| {
+        Next::then(move |scheduler, meta| {
             if !has_ended {
                 return Next::close(&scheduler.connection);
             }
-            plan_again(scheduler, mark, arguments, Passed::Pause)
+            plan_again(scheduler, meta, arguments, Passed::Pause)
         })
     })
 }
@@ -121,13 +121,13 @@ fn wait_or_turn_away(
     let context = Arc::clone(&connection.context);
     Next::alone(async move {
         let owner = decided_owner(&context, target, Coverage::OwnShard, started).await;
-        Next::then(move |scheduler, mark| {
+        Next::then(move |scheduler, meta| {
             // A flush or a listing was meant for the child's slots too.
             let has_shrunk = served_slots(&context).end < served.paused_end.into();
             if owner != Owner::Here || (target == Target::AllSlots && has_shrunk) {
                 return turn_away(&scheduler.connection, target);
             }
-            plan_again(scheduler, mark, words, Passed::Split)
+            plan_again(scheduler, meta, words, Passed::Split)
         })
     })
 }
@@ -145,13 +145,13 @@ fn turn_away(connection: &Connection, target: Target) -> Next {
 /// The facts have changed while the command waited, and the wait is not latency.
 fn plan_again(
     scheduler: &mut Scheduler,
-    mark: &mut Mark,
+    meta: &mut CommandMeta,
     words: Vec<Bytes>,
     passed: Passed,
 ) -> Next {
     let connection = &scheduler.connection;
-    mark.started = scheduler.pass.now(&connection.context);
-    let command = mark.command.expect("it has passed the check of rights");
+    meta.started = scheduler.pass.now(&connection.context);
+    let command = meta.command.expect("it has passed the check of rights");
     // Apply may see only an opcode, and not the command whose right was revoked meanwhile.
 
     let database = connection
@@ -168,12 +168,12 @@ fn plan_again(
 
     let start = || {
         Arguments::of_words(words, |mut arguments| {
-            let mut incoming = Incoming::new(command, &mut arguments, mark.bytes);
-            incoming.mark = Some(*mark);
+            let mut incoming = Incoming::new(command, &mut arguments, meta.bytes);
+            incoming.meta = Some(*meta);
             dispatch::start(scheduler, &mut incoming, passed)
         })
     };
-    let taken = copy_step(mark.bytes, start);
+    let taken = copy_step(meta.bytes, start);
     assert_eq!(
         taken,
         Taken::Yes,

@@ -18,9 +18,9 @@ use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::greetings::Hello;
 use crate::ports::redis_port::connection::login::{Login, runs_on_node};
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::node::acl::is_default_open;
 use crate::ports::redis_port::node::sentinel::check_rights;
-use crate::ports::redis_port::pass::Pass;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::CommandOrder;
 use crate::ports::redis_port::state::Queued;
@@ -39,7 +39,7 @@ pub(super) fn allow(
     connection: &mut Connection,
     order: &mut CommandOrder,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     found: &mut Option<&'static Command>,
     arguments: &Arguments<'_>,
 ) -> Option<Result<&'static Command>> {
@@ -75,7 +75,7 @@ pub(super) fn allow(
 #[inline(never)]
 fn check(
     connection: &mut Connection,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     command: &'static Command,
     arguments: &[Bytes],
 ) -> Option<Result<()>> {

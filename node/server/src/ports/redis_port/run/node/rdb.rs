@@ -13,8 +13,8 @@ use kelp_redis::arguments::{is, shown};
 use kelp_redis::rdb::{Dialect, RdbOptions, RdbPiece, RdbTotals};
 
 use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::node::saves::record_backup;
 use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::timeouts::DEADLINE;
@@ -39,7 +39,7 @@ pub(crate) struct Rdb {
 }
 
 struct Transfer {
-    mark: Mark,
+    meta: CommandMeta,
     copy: PinnedCopy,
     next_piece: u64,
 }
@@ -90,13 +90,13 @@ pub(super) fn start(connection: &Connection) -> Next {
             Ok(copy) => copy,
             Err(error) => return Next::Refuse(error),
         };
-        Next::then(|own, &mut mark| {
+        Next::then(|own, &mut meta| {
             let start = format!("$EOF:{}\r\n", copy.end_mark());
             own.replies.memory.output.append(start.as_str().into());
             // No message may come between the pieces.
-            own.order.begin_task(mark.slot, &own.replies.slots);
+            own.order.begin_task(meta.slot, &own.replies.slots);
             let transfer = Box::new(Transfer {
-                mark,
+                meta,
                 copy,
                 next_piece: 0,
             });
@@ -112,9 +112,9 @@ impl Rdb {
     }
 
     /// Reads the piece that waits. The output must have space for it.
-    pub(crate) fn read_piece(&mut self) -> (Mark, Next) {
+    pub(crate) fn read_piece(&mut self) -> (CommandMeta, Next) {
         let mut transfer = self.waiting.take().expect("a piece waits");
-        let mark = transfer.mark;
+        let meta = transfer.meta;
         let read = async move {
             let PinnedCopy(backups, copy) = &transfer.copy;
             let piece = backups.read_rdb(*copy, transfer.next_piece).await;
@@ -137,7 +137,7 @@ impl Rdb {
                 }
             })
         };
-        (mark, Next::Spawn(Box::pin(read)))
+        (meta, Next::Spawn(Box::pin(read)))
     }
 
     fn wait_for_client(&mut self, connection: &Connection, transfer: Box<Transfer>) -> Next {

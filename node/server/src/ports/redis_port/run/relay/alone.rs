@@ -10,9 +10,9 @@ use kelp_state::shard::Target;
 
 use super::round::turn_back;
 use super::{answer_relayed, invalidate, relayed};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::relay::spread_of;
 use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::transaction::finish_transaction;
@@ -22,25 +22,25 @@ use crate::ports::relay::Exchange;
 
 pub(crate) fn spread(
     connection: &Connection,
-    mark: &mut Mark,
+    meta: &mut CommandMeta,
     command: &'static Command,
     arguments: Vec<Bytes>,
 ) -> Next {
-    mark.is_relayed = true;
+    meta.is_relayed = true;
     let spread = spread_of(
         &connection.context,
         connection.origin(),
         connection.database,
     );
     if command.route == Route::Direct(DirectCommand::Scan) {
-        return scan_all_shards(connection, mark.version, spread, arguments);
+        return scan_all_shards(connection, meta.version, spread, arguments);
     }
     Next::alone(async move {
         let result = spread.command(command, &arguments).await;
-        Next::then(move |scheduler, mark| {
-            invalidate(&scheduler.connection, mark.command, &arguments);
+        Next::then(move |scheduler, meta| {
+            invalidate(&scheduler.connection, meta.command, &arguments);
             match result {
-                Ok(reply) if !command.may_write() => Next::EncodedRead(reply.encode(mark.version)),
+                Ok(reply) if !command.may_write() => Next::EncodedRead(reply.encode(meta.version)),
                 result => Next::reply(result),
             }
         })
@@ -50,14 +50,14 @@ pub(crate) fn spread(
 /// The keys stay watched in the serving session, as long as its exchange is open.
 pub(crate) fn watch_elsewhere(
     connection: &mut Connection,
-    mark: &mut Mark,
+    meta: &mut CommandMeta,
     call: Arc<Call>,
     target: Target,
 ) -> Next {
     if connection.numbers.is_some() {
         return turn_back(connection, target);
     }
-    let mut relayed = relayed(connection, mark, target, &call);
+    let mut relayed = relayed(connection, meta, target, &call);
     let watched = connection.transaction.watch(&connection.context);
     relayed.pin(watched.take_exchange());
     Next::alone(async move {
@@ -79,7 +79,7 @@ pub(crate) fn watch_elsewhere(
 /// Revisions of two shards cannot be compared, so keys that are watched in another count as changed.
 pub(crate) fn exec_elsewhere(
     connection: &Connection,
-    mark: &mut Mark,
+    meta: &mut CommandMeta,
     call: &Arc<Call>,
     queue: Vec<Queued>,
     target: Target,
@@ -91,7 +91,7 @@ pub(crate) fn exec_elsewhere(
     if connection.numbers.is_some() {
         return turn_back(connection, target);
     }
-    let mut relayed = relayed(connection, mark, target, call);
+    let mut relayed = relayed(connection, meta, target, call);
     relayed.pin(exchange);
     Next::alone(async move {
         let result = relayed.next().await;

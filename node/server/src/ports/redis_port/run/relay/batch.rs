@@ -6,12 +6,12 @@ use std::sync::Arc;
 use kelp_state::GroupId;
 
 use super::invalidate;
-use super::lanes::Lanes;
+use super::parallel_shards::ParallelShards;
 use crate::ports::failure::{Effect, Result};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::relay::Relayed;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::Next;
@@ -20,12 +20,12 @@ use crate::ports::redis_port::state::is_plain_read;
 
 pub(crate) struct Batch {
     /// Set if it runs beside those of other shards.
-    pub(super) lane: Option<GroupId>,
+    pub(super) shard: Option<GroupId>,
     /// It is sent when the commands below this slot are answered. `None` from then on.
     pub(super) starts_at: Option<u64>,
     pub(crate) relayed: Relayed,
     /// The commands without a reply.
-    pub(crate) commands: VecDeque<(Mark, Arc<Call>)>,
+    pub(crate) commands: VecDeque<(CommandMeta, Arc<Call>)>,
 }
 
 impl Batch {
@@ -39,7 +39,7 @@ impl Batch {
     /// Notes that it is sent. Returns false if an earlier command has failed, and it must not be.
     pub(crate) fn may_advance(&mut self, replies: &Replies) -> bool {
         let mut commands = self.commands.iter();
-        let are_reads = || commands.all(|(mark, _)| is_plain_read(mark.command));
+        let are_reads = || commands.all(|(meta, _)| is_plain_read(meta.command));
         let starts_at = self.starts_at.take();
         !starts_at.is_some_and(|slot| replies.pipeline.stops(slot, are_reads))
     }
@@ -49,17 +49,20 @@ impl Batch {
         &mut self,
         connection: &Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
-        lanes: Option<&mut Lanes>,
+        pass: &mut InputPass,
+        parallel: Option<&mut ParallelShards>,
         result: Result<Executed>,
-    ) -> (Mark, Next) {
-        let (mark, call) = self.commands.pop_front().expect("each call has its mark");
-        invalidate(connection, mark.command, &call.request.commands[0]);
+    ) -> (CommandMeta, Next) {
+        let (meta, call) = self
+            .commands
+            .pop_front()
+            .expect("each call has its command");
+        invalidate(connection, meta.command, &call.request.commands[0]);
         let failure = match result {
             Ok(done) => {
                 return (
-                    mark,
-                    deliver(replies, &mark, &call, done.reply, done.journaled),
+                    meta,
+                    deliver(replies, &meta, &call, done.reply, done.journaled),
                 );
             }
             Err(failure) => failure,
@@ -67,15 +70,15 @@ impl Batch {
         if connection.context.outage.reconnects() {
             self.relayed.stop(&failure);
             if self.relayed.has_overtaken() {
-                replies.pipeline.note_executed(mark.slot + 1);
-            } else if let Some((lanes, lane)) = lanes.zip(self.lane)
+                replies.pipeline.note_executed(meta.slot + 1);
+            } else if let Some((parallel, shard)) = parallel.zip(self.shard)
                 && failure.effect == Effect::NotExecuted
                 && replies.slots.is_on()
             {
-                lanes.stop(replies, pass.now(&connection.context), lane, mark.slot);
-                return (mark, Next::Refuse(connection.stalled(failure)));
+                parallel.stop(replies, pass.now(&connection.context), shard, meta.slot);
+                return (meta, Next::Refuse(connection.stalled(failure)));
             }
         }
-        (mark, Next::Fail(failure))
+        (meta, Next::Fail(failure))
     }
 }

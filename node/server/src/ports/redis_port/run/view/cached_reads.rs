@@ -14,7 +14,7 @@ use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::arguments::Arguments;
 use crate::ports::redis_port::connection::login::Login;
-use crate::ports::redis_port::pass::{TURN_WORK_MAX, TimeSlice};
+use crate::ports::redis_port::input_pass::{TURN_WORK_MAX, TimeSlice};
 use crate::ports::redis_port::replies::Replies;
 
 /// The work that a read which has failed here counts as, unless it has used its whole budget.

@@ -20,11 +20,11 @@ use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::disk_read::ReadClass;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::login::Login;
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::{Pass, TURN_WORK_MAX, TimeSlice};
+use crate::ports::redis_port::input_pass::{InputPass, TURN_WORK_MAX, TimeSlice};
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value};
 use crate::ports::redis_port::replies::Replies;
@@ -50,7 +50,7 @@ impl View {
         &mut self,
         connection: &mut Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
+        pass: &mut InputPass,
         reading: Reading,
         incoming: &Incoming<'_, '_>,
     ) -> bool {
@@ -76,7 +76,7 @@ impl View {
         login: &Login,
         replies: &mut Replies,
         time_slice: &mut TimeSlice,
-        mark: &Mark,
+        meta: &CommandMeta,
         read: &mut Read,
         view: &StateView,
     ) -> Attempt {
@@ -93,19 +93,19 @@ impl View {
                     database: *database,
                     request: Request::command(
                         vec!["get".into(), std::mem::take(key)],
-                        mark.version,
+                        meta.version,
                     ),
                     credential: login.gate.actor().credential,
                     number: None,
                 });
-                let attempt = self.answer_request(login, replies, time_slice, mark, &call, view);
+                let attempt = self.answer_request(login, replies, time_slice, meta, &call, view);
                 *read = Read::Request(call);
                 attempt
             }
             Read::Request(call) => {
-                self.answer_request(login, replies, time_slice, mark, call, view)
+                self.answer_request(login, replies, time_slice, meta, call, view)
             }
-            Read::Scan(database, job) => answer_scan(login, replies, mark, *database, job, view),
+            Read::Scan(database, job) => answer_scan(login, replies, meta, *database, job, view),
             Read::Keys(..) => Attempt::NeedsThread(ReadClass::Walk),
             Read::Size(_) => Attempt::NeedsThread(ReadClass::Unknown),
         }
@@ -117,7 +117,7 @@ impl View {
         &mut self,
         connection: &mut Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
+        pass: &mut InputPass,
         incoming: &Incoming<'_, '_>,
     ) -> bool {
         // A longer command would exceed the budget, and is not worth a copy.
@@ -154,26 +154,26 @@ impl View {
         login: &Login,
         replies: &mut Replies,
         time_slice: &mut TimeSlice,
-        mark: &Mark,
+        meta: &CommandMeta,
         call: &Call,
         view: &StateView,
     ) -> Attempt {
         let site = Site {
             view,
-            slot: mark.slot,
+            slot: meta.slot,
             database: call.database,
             trial: None,
         };
 
         // The next reply is encoded straight into the output.
-        if mark.slot == replies.slots.next_reply()
-            && !replies.slots.is_silent(mark.slot)
-            && let Some(command) = mark.command
+        if meta.slot == replies.slots.next_reply()
+            && !replies.slots.is_silent(meta.slot)
+            && let Some(command) = meta.command
             && command.route == Route::View
             && command.has(Flag::ReadOnly)
             && self.cached_reads.append_reply(
                 &site,
-                (command, &call.request.commands[0], mark.version),
+                (command, &call.request.commands[0], meta.version),
                 login,
                 time_slice,
                 replies,
@@ -190,7 +190,7 @@ impl View {
                 replies.recorder.activity.lookups += self.cached_reads.lookups;
                 Attempt::Answered(Next::Reply(outcome.reply))
             }
-            Err(NotCached::TooLong) if !mark.command.is_some_and(Command::is_get) => {
+            Err(NotCached::TooLong) if !meta.command.is_some_and(Command::is_get) => {
                 Attempt::NeedsThread(ReadClass::Long)
             }
             _ => Attempt::NeedsThread(ReadClass::Unknown),
@@ -201,13 +201,13 @@ impl View {
 fn answer_scan(
     login: &Login,
     replies: &Replies,
-    mark: &Mark,
+    meta: &CommandMeta,
     database: u8,
     job: &ScanJob,
     view: &StateView,
 ) -> Attempt {
     let (rights, mut reply) = (login.checked_rights(), BytesMut::new());
-    let mut encoder = RespEncoder::new(&mut reply, mark.version);
+    let mut encoder = RespEncoder::new(&mut reply, meta.version);
     let result = job.serve(database, view, rights, Access::Memory, &mut encoder);
     match result.transpose() {
         Some(Err(StateError::Overdue)) => Attempt::Overdue,
@@ -223,7 +223,7 @@ fn answer_scan(
 fn append_value(
     connection: &Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     key: &[u8],
 ) -> bool {
     let (view, database) = (pass.view.as_ref(), connection.database);
@@ -242,7 +242,7 @@ fn append_value(
 
 /// Whether a read needs no reply slot: for its order, for CLIENT REPLY or for SLOWLOG.
 #[inline]
-fn needs_no_slot(connection: &mut Connection, replies: &mut Replies, pass: &mut Pass) -> bool {
+fn needs_no_slot(connection: &mut Connection, replies: &mut Replies, pass: &mut InputPass) -> bool {
     replies.slots.len() == 0
         && replies.slots.is_on()
         && replies.memory.may_serve()
@@ -256,7 +256,7 @@ fn needs_no_slot(connection: &mut Connection, replies: &mut Replies, pass: &mut 
 pub(super) fn take_view(
     connection: &mut Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
 ) -> bool {
     // A view must be newer than the registration of the keys that a client tracks.
     !connection.recipient.tracking.is_on()
@@ -264,7 +264,7 @@ pub(super) fn take_view(
 }
 
 #[inline(never)]
-fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut Pass) -> bool {
+fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut InputPass) -> bool {
     let has_slots = pass.take_view(&connection.context);
     // Later commands use the view too, so the table is followed even if the slots have changed.
     pass.view.is_some() && !connection.follow_table(replies) && has_slots
@@ -275,7 +275,7 @@ fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut 
 fn count_answered(
     context: &RedisContext,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     command: &'static Command,
 ) {
     let started = pass.now(context);

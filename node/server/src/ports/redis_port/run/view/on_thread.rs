@@ -8,9 +8,9 @@ use kelp_state::StateView;
 use kelp_wire::{RespEncoder, Status};
 
 use crate::ports::connections::disk_read::{ReadClass, ReadLimit};
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::key_count::KeyCount;
-use crate::ports::redis_port::mark::Mark;
 use crate::ports::redis_port::read::{Access, Read, keys};
 use crate::ports::redis_port::scheduler::CommandLane;
 
@@ -20,16 +20,16 @@ pub(super) fn start(
     lane: &mut CommandLane,
     connection: &Connection,
     class: ReadClass,
-    ready: (Mark, Read, Arc<StateView>),
+    ready: (CommandMeta, Read, Arc<StateView>),
 ) {
-    let (context, mark) = (&connection.context, ready.0);
+    let (context, meta) = (&connection.context, ready.0);
     let rights = Arc::clone(connection.login.checked_rights());
     match ready.1.clone() {
         Read::Get(..) => unreachable!("it has become a request"),
         Read::Request(call) => {
             let (seed, metrics) = (context.next_seed(), Arc::clone(&context.metrics));
             lane.read_from_disk(class, ready, move |view, out, mut limit| {
-                if mark.command.is_some_and(Command::is_get) {
+                if meta.command.is_some_and(Command::is_get) {
                     // It reads one value, and a second try would read that again.
                     limit.work_max = ReadLimit::NONE.work_max;
                 }
@@ -38,7 +38,7 @@ pub(super) fn start(
                     Lookups::of(|| limit.execute(view, call.database, &call.request));
                 Ok(outcome?.map(|outcome| {
                     metrics.activity.add_lookups(lookups);
-                    *out = outcome.reply.encode(mark.version);
+                    *out = outcome.reply.encode(meta.version);
                     Status::Ok
                 }))
             });
@@ -47,7 +47,7 @@ pub(super) fn start(
             lane.read_from_disk(class, ready, move |view, out, limit| {
                 let found = keys(view, &rights, (database, None), &pattern, limit)?;
                 Ok(found.map(|found| {
-                    *out = found.encode(mark.version);
+                    *out = found.encode(meta.version);
                     Status::Ok
                 }))
             });
@@ -55,12 +55,12 @@ pub(super) fn start(
         Read::Size(database) => {
             let count = KeyCount::new(&context.port, rights, database);
             lane.read_from_disk(class, ready, move |view, out, _| {
-                *out = count.reply(view)?.encode(mark.version);
+                *out = count.reply(view)?.encode(meta.version);
                 Ok(Some(Status::Ok))
             });
         }
         Read::Scan(database, job) => lane.read_from_disk(class, ready, move |view, out, _| {
-            let mut encoder = RespEncoder::new(out, mark.version);
+            let mut encoder = RespEncoder::new(out, meta.version);
             job.serve(database, view, &rights, Access::Disk, &mut encoder)
         }),
     }

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use super::View;
 use super::cached_reads::Site;
 use super::on_task::take_view;
+use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::{Call, needs_proposal};
-use crate::ports::redis_port::mark::Mark;
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::run::Next;
 use crate::ports::redis_port::run::task::{propose_alone, try_on_view};
@@ -28,15 +28,15 @@ impl View {
         &mut self,
         connection: &mut Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         call: Arc<Call>,
     ) -> Next {
         if !connection.context.runs_scripts_on_tasks {
             return try_on_view(connection, call);
         }
-        if replies.slots.next_reply() == mark.slot && take_view(connection, replies, pass) {
-            return self.run_on_pass_view(connection, replies, pass, mark, call);
+        if replies.slots.next_reply() == meta.slot && take_view(connection, replies, pass) {
+            return self.run_on_pass_view(connection, replies, pass, meta, call);
         }
         let (context, arrived) = (Arc::clone(&connection.context), pass.arrived());
         Next::alone(async move {
@@ -44,12 +44,12 @@ impl View {
                 Ok(view) => view,
                 Err(failure) => return Next::Fail(failure),
             };
-            Next::then(move |own, mark| {
+            Next::then(move |own, meta| {
                 let (connection, replies) = (&mut own.connection, &mut own.replies);
                 own.pass.share_view(view, arrived);
                 connection.follow_table(replies);
                 own.view
-                    .run_on_pass_view(connection, replies, &mut own.pass, mark, call)
+                    .run_on_pass_view(connection, replies, &mut own.pass, meta, call)
             })
         })
     }
@@ -58,8 +58,8 @@ impl View {
         &mut self,
         connection: &Connection,
         replies: &mut Replies,
-        pass: &mut Pass,
-        mark: &Mark,
+        pass: &mut InputPass,
+        meta: &CommandMeta,
         call: Arc<Call>,
     ) -> Next {
         let (context, login) = (&connection.context, &connection.login);
@@ -68,7 +68,7 @@ impl View {
         let outcome = pass.view.as_ref().map(|view| {
             let site = Site {
                 view,
-                slot: mark.slot,
+                slot: meta.slot,
                 database: call.database,
                 trial,
             };

@@ -1,8 +1,8 @@
 //! With `resp_order = "slot"`: which commands of a connection run beside those of other shards.
 //!
 //! ```text
-//! a command with keys        in the lane of its shard, after the last ordered command
-//! a list push, XADD          also after the earlier writes of other lanes that are no pushes
+//! a command with keys        in order within its shard, after the last ordered command
+//! a list push, XADD          also after the earlier writes of other shards that are no pushes
 //! any other is ordered       as with the default: after all earlier commands, before all later ones
 //! ```
 
@@ -17,7 +17,7 @@ use kelp_state::shard::{ShardState, Target};
 
 use super::is_batched;
 use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::pass::Pass;
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::plan::{Place, Plan};
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::state::Pipeline;
@@ -35,39 +35,39 @@ pub enum RespOrder {
     Slot,
 }
 
-pub(crate) struct Lanes {
-    /// It stays while lanes are open, so that a slot is in only one of them.
+pub(crate) struct ParallelShards {
+    /// It stays while a batch is open, so that the commands of a slot go to only one shard.
     shards: Arc<ShardState>,
     /// The slot after the last ordered command.
     pub(super) ordered_until: u64,
     /// The slot after the last write that is no push.
     writes_until: u64,
-    /// The lane of all such writes without a reply; `None` if they are in several.
-    writes_lane: Option<GroupId>,
-    /// With `resp_outage = "reconnect"`, the lanes that a failure has stopped until its pipeline ends.
+    /// The shard of all such writes without a reply; `None` if they are in several.
+    writes_shard: Option<GroupId>,
+    /// With `resp_outage = "reconnect"`, the shards that a failure has stopped until its pipeline ends.
     stopped: Vec<GroupId>,
     failed: Pipeline,
 }
 
-impl Lanes {
+impl ParallelShards {
     /// The commands before `slot` count as ordered.
     pub(super) fn new(shards: Arc<ShardState>, slot: u64) -> Self {
         Self {
             shards,
             ordered_until: slot,
             writes_until: 0,
-            writes_lane: None,
+            writes_shard: None,
             stopped: Vec::new(),
             failed: Pipeline::default(),
         }
     }
 
-    /// Call it only while no lane is open.
+    /// Call it only while no batch is open.
     pub(super) fn follow(&mut self, shards: Arc<ShardState>) {
         self.shards = shards;
     }
 
-    /// The lane of a command; `None` if it is ordered.
+    /// The shard of a command; `None` if it is ordered.
     pub(super) fn of(&self, plan: Plan, command: &Command) -> Option<GroupId> {
         let is_plain = !matches!(command.keys, Keys::NoKey)
             && command.group != Group::Scripting
@@ -85,48 +85,48 @@ impl Lanes {
     }
 
     /// The commands below this slot must be answered before that one starts.
-    pub(super) fn awaited_by(&self, lane: GroupId, command: &Command) -> u64 {
+    pub(super) fn awaited_by(&self, shard: GroupId, command: &Command) -> u64 {
         let waits =
-            is_push(command) && self.writes_lane != Some(lane) && !mutant!("push_passes_data");
+            is_push(command) && self.writes_shard != Some(shard) && !mutant!("push_passes_data");
         if waits { self.writes_until } else { 0 }
     }
 
     /// Records a command that starts. All below `next_reply` are answered.
     pub(super) fn note(
         &mut self,
-        lane: Option<GroupId>,
+        shard: Option<GroupId>,
         command: &Command,
         slot: u64,
         next_reply: u64,
     ) {
-        if lane.is_none() {
+        if shard.is_none() {
             self.ordered_until = slot + 1;
         } else if command.may_write() && !is_push(command) {
-            let is_only_lane = self.writes_until <= next_reply || self.writes_lane == lane;
-            (self.writes_until, self.writes_lane) = (slot + 1, lane.filter(|_| is_only_lane));
+            let is_only_shard = self.writes_until <= next_reply || self.writes_shard == shard;
+            (self.writes_until, self.writes_shard) = (slot + 1, shard.filter(|_| is_only_shard));
         }
     }
 
-    /// Stops the lane in which the command in `slot` has failed.
-    pub(super) fn stop(&mut self, replies: &Replies, now: Monotonic, lane: GroupId, slot: u64) {
+    /// Stops the shard in which the command in `slot` has failed.
+    pub(super) fn stop(&mut self, replies: &Replies, now: Monotonic, shard: GroupId, slot: u64) {
         self.failed
             .fail(slot, now, |slot| replies.slots.is_last(slot));
-        if !self.stopped.contains(&lane) {
-            self.stopped.push(lane);
+        if !self.stopped.contains(&shard) {
+            self.stopped.push(shard);
         }
     }
 
-    /// Whether a command is in a stopped lane, or would wait for one.
-    pub(super) fn is_stopped(&self, lane: Option<GroupId>, command: &Command) -> bool {
+    /// Whether a command is for a stopped shard, or would wait for one.
+    pub(super) fn is_stopped(&self, shard: Option<GroupId>, command: &Command) -> bool {
         !self.stopped.is_empty()
-            && lane.is_none_or(|lane| self.stopped.contains(&lane) || is_push(command))
+            && shard.is_none_or(|shard| self.stopped.contains(&shard) || is_push(command))
     }
 
     /// Records the refusal of such a command. A client that never pauses is closed once the shards are back.
-    pub(super) fn note_refusal(&mut self, connection: &Connection, pass: &mut Pass) {
+    pub(super) fn note_refusal(&mut self, connection: &Connection, pass: &mut InputPass) {
         let has_no_pause = self.failed.note_refusal(pass.now(&connection.context));
         let relay = &connection.context.services.relay;
-        let is_back = |lane: &GroupId| relay.down_since(*lane, Service::Redis).is_none();
+        let is_back = |shard: &GroupId| relay.down_since(*shard, Service::Redis).is_none();
         if has_no_pause && self.stopped.iter().any(is_back) {
             connection.client.quit();
         }

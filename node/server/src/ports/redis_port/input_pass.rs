@@ -1,7 +1,7 @@
 //! What the commands of one pass over the input share: a clock reading, the node's facts and a view.
 //!
 //! A view serves only commands that had arrived before it was requested. The only voter gets one at
-//! once, which serves the whole pass: that ends with [`Pass::end`], before the socket is read
+//! once, which serves the whole pass: that ends with [`InputPass::end`], before the socket is read
 //! again. The view that a script has waited for serves the input that had arrived with the script.
 
 use kelp_redis::command::Command;
@@ -22,7 +22,7 @@ const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
 pub(super) const TURN_WORK_MAX: u64 = 512 << 10;
 
 #[derive(Default)]
-pub(super) struct Pass {
+pub(super) struct InputPass {
     now: Option<Monotonic>,
     pub(super) view: Option<StateView>,
     /// The bytes after the last parsed command that `view` may serve.
@@ -50,7 +50,7 @@ pub(super) struct Arrived {
     bytes: usize,
 }
 
-impl Pass {
+impl InputPass {
     /// Notes a command of `bytes`, at the start of `input_bytes` that are not consumed yet.
     #[inline]
     pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
@@ -216,7 +216,7 @@ mod tests {
         };
         let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams);
         let view = StateView::new(database.unwrap().unlogged_keyspace("state").unwrap().view());
-        let mut pass = Pass::default();
+        let mut pass = InputPass::default();
         pass.begin_command(30, 100);
         pass.share_view(view, pass.arrived());
         pass.begin_command(40, 500);

@@ -10,7 +10,7 @@ use crate::ports::connections::KeyStart;
 
 /// The metadata of a command, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
+pub(super) struct CommandMeta {
     pub(super) slot: u64,
     pub(super) command: Option<&'static Command>,
     pub(super) kind: RequestKind,

@@ -22,16 +22,16 @@ pub(super) const COUNT_MAX: usize = 128;
 
 /// What the writes of a connection's pass may add to keys with waiters.
 #[derive(Default)]
-pub(crate) struct Offers(Vec<Offer>);
+pub(crate) struct AwaitedPushes(Vec<AwaitedPush>);
 
-pub(super) struct Offer {
+pub(super) struct AwaitedPush {
     pub(super) key: Key,
     pub(super) count: usize,
     /// That of the command which adds the elements.
     pub(super) group: Group,
 }
 
-impl Offer {
+impl AwaitedPush {
     pub(super) fn claim(&self) -> Claim {
         match self.group {
             Group::Scripting => Claim::Guessed,
@@ -40,7 +40,7 @@ impl Offer {
     }
 }
 
-impl Offers {
+impl AwaitedPushes {
     /// Records a command that has gone to the lane from the input.
     #[inline]
     pub(crate) fn note_sent(
@@ -103,7 +103,7 @@ impl Offers {
 
     fn add(&mut self, key: Key, count: usize, group: Group) {
         if self.0.len() < COUNT_MAX {
-            self.0.push(Offer { key, count, group });
+            self.0.push(AwaitedPush { key, count, group });
         }
     }
 }

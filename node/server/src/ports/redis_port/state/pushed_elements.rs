@@ -12,36 +12,41 @@ use kelp_wire::RespArguments;
 
 use crate::ports::connections::lane::footprint::Footprint;
 
-/// Invariant: after the writes of `group` so far, each key of `by_key` has at least its supply, or
+/// Invariant: after the writes of `group` so far, each key of `by_key` has at least these elements, or
 /// has another type. The size of a group limits their number.
 /// Test: `only_a_push_that_must_succeed_and_is_not_undone_supplies_a_pop`.
 #[derive(Default)]
-pub(in crate::ports::redis_port) struct Supplies {
+pub(in crate::ports::redis_port) struct PushedElements {
     /// Set by the first question, so that other connections keep no account.
     is_on: bool,
     group: Option<u64>,
-    by_key: BTreeMap<Footprint, Supply>,
+    by_key: BTreeMap<Footprint, Elements>,
 }
 
 /// Elements of one type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::ports::redis_port) struct Supply {
+pub(in crate::ports::redis_port) struct Elements {
     kind: Group,
     count: usize,
 }
 
-impl Supplies {
+impl PushedElements {
     pub(crate) fn is_on(&self) -> bool {
         self.is_on
     }
 
     /// About its memory: the nodes of the map may be half empty.
     pub(crate) fn allocated(&self) -> usize {
-        2 * self.by_key.len() * size_of::<(Footprint, Supply)>()
+        2 * self.by_key.len() * size_of::<(Footprint, Elements)>()
     }
 
     /// Records a write that has just joined `group`, or none.
-    pub(crate) fn note_write(&mut self, group: Option<u64>, key: Footprint, added: Option<Supply>) {
+    pub(crate) fn note_write(
+        &mut self,
+        group: Option<u64>,
+        key: Footprint,
+        added: Option<Elements>,
+    ) {
         self.follow(group);
         let (Some(added), Some(_), Footprint::Key(_)) = (added, group, key) else {
             return self.forget(key);
@@ -49,7 +54,7 @@ impl Supplies {
         let supply = self
             .by_key
             .entry(key)
-            .or_insert(Supply { count: 0, ..added });
+            .or_insert(Elements { count: 0, ..added });
         // A member may be in the sorted set already, and XADD may trim.
         if supply.kind == Group::List && added.kind == Group::List {
             supply.count += added.count;
@@ -74,7 +79,7 @@ impl Supplies {
         &mut self,
         group: Option<u64>,
         keys: impl Iterator<Item = Footprint>,
-        wanted: Supply,
+        wanted: Elements,
     ) -> bool {
         self.is_on = true;
         self.follow(group);
@@ -86,7 +91,7 @@ impl Supplies {
             if supply.kind == wanted.kind {
                 is_supplied = true;
                 if let count @ 1.. = supply.count.saturating_sub(wanted.count) {
-                    self.by_key.insert(key, Supply { count, ..supply });
+                    self.by_key.insert(key, Elements { count, ..supply });
                 }
             }
         }
@@ -100,7 +105,7 @@ impl Supplies {
     }
 }
 
-impl Supply {
+impl Elements {
     pub(crate) fn new(kind: Group, count: usize) -> Self {
         Self { kind, count }
     }
@@ -147,7 +152,7 @@ mod tests {
     /// Runs writes and pops of one element in group 1; `|` starts the next group. Returns a `+` for
     /// each pop that cannot block, and a `-` for each other.
     fn supplied(lines: &str) -> String {
-        let (mut supplies, mut group, mut marks) = (Supplies::default(), 1, String::new());
+        let (mut supplies, mut group, mut marks) = (PushedElements::default(), 1, String::new());
         for line in lines.split("; ") {
             let (input, mut parser) = (format!("{line}\r\n"), RespParser::new(RespLimits::NODE));
             let Ok(RespStep::Command { arguments, .. }) = parser.parse(input.as_bytes()) else {
@@ -159,11 +164,11 @@ mod tests {
             };
             let mut keys = arguments.from(1).map(|key| Footprint::of_key(0, key));
             if command.has(kelp_redis::table::Flag::Blocking) {
-                let is_supplied = supplies.take(Some(group), keys, Supply::new(command.group, 1));
+                let is_supplied = supplies.take(Some(group), keys, Elements::new(command.group, 1));
                 marks.push(if is_supplied { '+' } else { '-' });
             } else {
                 let key = keys.next().unwrap_or(Footprint::Everything);
-                supplies.note_write(Some(group), key, Supply::of(command, arguments));
+                supplies.note_write(Some(group), key, Elements::of(command, arguments));
             }
         }
         marks
