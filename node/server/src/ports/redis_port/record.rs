@@ -12,7 +12,6 @@ use kelp_redis::route::{AclCommand, NodeCommand, Route};
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{DATABASE_COUNT, Settings};
 
-use super::RedisContext;
 use super::arguments::Arguments;
 use super::connection::Connection;
 use super::connection::login::Login;
@@ -21,8 +20,8 @@ use super::node::clients::Client;
 use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;
-use super::slot_use;
 use super::state::Queued;
+use super::{RedisContext, slot_use};
 use crate::ports::admission::{bulk_delete, deletes_much};
 use crate::ports::shard::{Locality, is_flush};
 

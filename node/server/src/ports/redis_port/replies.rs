@@ -87,24 +87,17 @@ impl Replies {
         self.memory.waiting_bytes = self.slots.bytes();
         self.clock.replied(self.slots.next_reply(), now);
         let elapsed = now.saturating_duration_since(meta.started);
-        let CommandMeta {
-            command, started, ..
-        } = *meta;
+        let command = meta.command;
         let finished = Finished {
             command: command.map(|command| command.index),
             kind: meta.kind,
             result,
-            started,
+            started: meta.started,
         };
-        let (recorder, caller) = (&mut self.recorder, &connection.login.caller);
-        recorder.count(&connection.context, finished);
-        recorder.note_if_slow(
-            &connection.context,
-            &connection.client,
-            caller,
-            meta,
-            elapsed,
-        );
+        let (context, caller) = (&connection.context, &connection.login.caller);
+        self.recorder.count(context, finished);
+        self.recorder
+            .note_if_slow(context, &connection.client, caller, meta, elapsed);
         // An answered command is not repeated.
         drop(self.slots.take_repeatable(meta.slot));
         let request = Answered {
@@ -115,10 +108,10 @@ impl Replies {
             },
             bytes: meta.bytes,
             key: meta.key,
-            caller: &connection.login.caller,
+            caller,
             took: elapsed,
             is_major: meta.is_major,
         };
-        connection.context.port.slow_log.note(request, now);
+        context.port.slow_log.note(request, now);
     }
 }

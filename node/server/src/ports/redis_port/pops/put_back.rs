@@ -215,16 +215,10 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
 /// Pushes under a number. `None` if this shard has the key.
 async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> Option<Result<()>> {
     let (command, _) = call.command().ok()?;
+    let (port, relay) = (&context.port, &context.services.relay);
     let pushed = async {
         loop {
-            match execute_once(
-                &context.port,
-                &context.services.relay,
-                target,
-                command.clone(),
-            )
-            .await?
-            {
+            match execute_once(port, relay, target, command.clone()).await? {
                 Fate::Cancelled => tokio::time::sleep(RETRY_PAUSE).await,
                 Fate::Executed(reply) => return Some(Failure::of_reply(&reply)),
                 Fate::Other(reply) => return Some(apply_failure(&reply)),

@@ -7,7 +7,6 @@ use kelp_state::GroupId;
 use kelp_wire::RespVersion;
 
 use super::*;
-
 use crate::ports::redis_port::node::clients::{Addresses, Client};
 
 const SENDER: NodeId = NodeId::new(1);

@@ -155,7 +155,6 @@ impl Blocking {
         let takes_one = matches!(command.keys, Keys::Range(..));
         let wanted = Elements::new(command.group, if takes_one { 1 } else { usize::MAX });
         let footprints = keys.iter().map(|key| Footprint::of_key(call.database, key));
-
         let has_element = log.pushed.take(group, footprints, wanted);
         let is_same =
             |served: &Arc<Call>| served.database == call.database && served.request == call.request;
@@ -163,7 +162,6 @@ impl Blocking {
         let is_reader_ready =
             || keys.len() == 1 && self.served_reader.as_ref().is_some_and(is_same);
         let is_supplied = has_element && (command.group != Group::Stream || is_reader_ready());
-
         self.newest = Some(call);
         self.call_bytes_max = self.call_bytes_max.max(meta.held_bytes);
         is_supplied

@@ -9,7 +9,6 @@ pub(crate) mod operations;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Staging};
 use kelp_redis::route::Pop;

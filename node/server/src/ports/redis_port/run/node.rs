@@ -132,10 +132,8 @@ pub(crate) fn finish_transaction(
         let mut out = BytesMut::new();
         RespEncoder::new(&mut out, version).array(items.len());
         for part in items {
-            out.unsplit(
-                part.await
-                    .unwrap_or_else(|failure| Reply::from(failure).encode(version)),
-            );
+            let encode = |failure| Reply::from(failure).encode(version);
+            out.unsplit(part.await.unwrap_or_else(encode));
         }
         Next::Encoded(out)
     })

@@ -8,6 +8,8 @@
 //!
 //! A command is checked when it arrives, and again on its view or in apply. One that fails there
 //! is repeated only if no later command of its pipeline can have run.
+//!
+//! This node learns of no change in another shard, so it invalidates what a client reads there.
 
 mod alone;
 pub(crate) mod batch;
@@ -16,8 +18,6 @@ mod round;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-
-use bytes::Bytes;
 
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{NodeCommand, Route};
@@ -205,12 +205,9 @@ impl Relay {
         }
         Next::alone(async move {
             let result = relayed.next().await;
-            Next::then(move |scheduler, meta| {
-                invalidate(
-                    &scheduler.connection,
-                    meta.command,
-                    &call.request.commands[0],
-                );
+            Next::then(move |scheduler, _| {
+                let recipient = &scheduler.connection.recipient;
+                recipient.invalidate_read(command, &call.request.commands[0]);
                 answer_relayed(result)
             })
         })
@@ -337,16 +334,12 @@ fn note_written(connection: &Connection, locality: Locality) {
         Locality::Elsewhere(_) => {}
         Locality::Spread => {
             let state = connection.context.replica().raft.shard_state();
-            written.add(
-                state
-                    .iter()
-                    .flat_map(|state| state.map.shards.keys().copied()),
-            );
+            let shards = state.iter().flat_map(|state| state.map.shards.keys());
+            written.add(shards.copied());
         }
     }
 }
 
-/// The turn of a command for another shard.
 fn start_rule_in_shard(context: &RedisContext, command: &Command, target: Target) -> StartRule {
     if is_batched(command) {
         StartRule::With(RunKey::Shard(owner_of(context, target)))
@@ -380,11 +373,8 @@ fn relayed(
 ) -> Relayed {
     meta.is_relayed = true;
     let mut relayed = relayed_of(connection);
-    relayed.push(
-        meta.command.expect("it has a plan"),
-        Arc::clone(call),
-        target,
-    );
+    let command = meta.command.expect("it has a plan");
+    relayed.push(command, Arc::clone(call), target);
     relayed
 }
 
@@ -426,13 +416,6 @@ fn refuse_moved(connection: &Connection, meta: &CommandMeta, target: Target) -> 
             Next::Refuse(error)
         })
     }))
-}
-
-/// This node learns of no change in another shard, so its client must not cache the value.
-fn invalidate(connection: &Connection, command: Option<&Command>, arguments: &[Bytes]) {
-    if let Some(command) = command {
-        connection.recipient.invalidate_read(command, arguments);
-    }
 }
 
 fn is_batched(command: &Command) -> bool {

@@ -18,13 +18,11 @@ use kelp_state::shard::Target;
 use super::relay::{exec_elsewhere, watch_elsewhere};
 use super::script_calls::Observers;
 use super::{Next, node};
-use crate::ports::redis_port::input_pass::InputPass;
-
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::command_meta::CommandMeta;
-use crate::ports::redis_port::connection::Connection;
-use crate::ports::redis_port::connection::STATE_BYTES_FREE;
+use crate::ports::redis_port::connection::{Connection, STATE_BYTES_FREE};
 use crate::ports::redis_port::execute::{Call, Executed, request_too_large};
+use crate::ports::redis_port::input_pass::InputPass;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::record::audit_queue;
@@ -44,16 +42,9 @@ struct Exec {
     observers: Option<Observers>,
 }
 
-pub(crate) fn control(
-    connection: &mut Connection,
-    replies: &mut Replies,
-    pass: &mut InputPass,
-    meta: &mut CommandMeta,
-    control: TransactionCommand,
-) -> Next {
+pub(crate) fn control(connection: &mut Connection, control: TransactionCommand) -> Next {
     let result = match control {
-        TransactionCommand::Exec => return exec(connection, replies, pass, meta),
-        TransactionCommand::Watch => unreachable!("it starts with its keys"),
+        TransactionCommand::Exec | TransactionCommand::Watch => unreachable!("it needs more state"),
         TransactionCommand::Multi => connection.transaction.begin(),
         TransactionCommand::Discard => connection.transaction.discard(),
         // An open transaction queues it, so there are only watched keys to forget.
@@ -125,7 +116,7 @@ pub(crate) fn watch(
     }))
 }
 
-fn exec(
+pub(crate) fn exec(
     connection: &mut Connection,
     replies: &mut Replies,
     pass: &mut InputPass,
@@ -213,16 +204,12 @@ impl Exec {
     }
 
     fn run_here(self, connection: &Connection) -> Next {
-        let Self {
-            queue,
-            watched,
-            mut call,
-            may_write: writes,
-            observers,
-        } = self;
-        let observers = observers.and_then(|own| own.ask(connection, &mut call));
+        let (queue, mut call, writes) = (self.queue, self.call, self.may_write);
+        let observers = self
+            .observers
+            .and_then(|own| own.ask(connection, &mut call));
         audit_queue(connection, &queue);
-        let absent = watched.filter(WatchedKeys::has_absent);
+        let absent = self.watched.filter(WatchedKeys::has_absent);
         // Only trials limit the number of scripts that run on a view.
         let needs_trial = !writes
             && queue

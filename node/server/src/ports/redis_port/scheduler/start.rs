@@ -177,9 +177,10 @@ impl Scheduler {
             Place::Transaction(TransactionCommand::Watch) => {
                 transaction::watch(connection, replies, meta, plan.locality, command, words)
             }
-            Place::Transaction(control) => {
-                transaction::control(connection, replies, pass, meta, control)
+            Place::Transaction(TransactionCommand::Exec) => {
+                transaction::exec(connection, replies, pass, meta)
             }
+            Place::Transaction(control) => transaction::control(connection, control),
             Place::Publish(topic, rule) => {
                 self.log.note_publish(meta.slot);
                 node::publish(connection, meta, rule, command, topic, &words)

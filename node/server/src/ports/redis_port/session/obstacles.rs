@@ -43,10 +43,8 @@ pub(super) fn meet(
             }
         }
         Obstacle::NotServed(..) | Obstacle::Paused => {
-            if !scheduler
-                .order
-                .admits(StartRule::Alone, &scheduler.replies.slots)
-            {
+            let slots = &scheduler.replies.slots;
+            if !scheduler.order.admits(StartRule::Alone, slots) {
                 return Taken::Later;
             }
             let (mut meta, words) = (scheduler.open(incoming), incoming.arguments.take_words());
@@ -153,7 +151,6 @@ fn plan_again(
     meta.started = scheduler.pass.now(&connection.context);
     let command = meta.command.expect("it has passed the check of rights");
     // Apply may see only an opcode, and not the command whose right was revoked meanwhile.
-
     let database = connection
         .transaction
         .selected()
@@ -165,7 +162,6 @@ fn plan_again(
     {
         return Next::Reject(failure);
     }
-
     let start = || {
         Arguments::of_words(words, |mut arguments| {
             let mut incoming = Incoming::new(command, &mut arguments, meta.bytes);

@@ -25,6 +25,9 @@ use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::CommandOrder;
 use crate::ports::redis_port::state::Queued;
 
+const AUTH: Route = Route::Node(NodeCommand::Connection(ConnectionCommand::Auth));
+const HELLO: Route = Route::Node(NodeCommand::Connection(ConnectionCommand::Hello));
+
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
                            default user. Are you sure your configuration is correct?";
 
@@ -59,12 +62,8 @@ pub(super) fn allow(
     };
     let words = arguments.words();
     let checked = match command.route {
-        Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
-            check_auth(connection, order, replies, &words[1..])
-        }
-        Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
-            check_hello(connection, order, replies, &words[1..])
-        }
+        AUTH => check_auth(connection, order, replies, &words[1..]),
+        HELLO => check_hello(connection, order, replies, &words[1..]),
         _ if command.has(Flag::NoAuth) => Some(Ok(())),
         _ => check(connection, pass, command, words),
     };

@@ -60,10 +60,8 @@ pub(crate) fn begin_oversized(
         return Ok(refuse_malformed(connection, replies, error));
     }
     if !connection.login.is_complete() {
-        match (
-            connection.login.gate.decide(|_| Ok(RightsCheck::Repeated)),
-            step,
-        ) {
+        let verdict = connection.login.gate.decide(|_| Ok(RightsCheck::Repeated));
+        match (verdict, step) {
             (Verdict::Allowed, _) => {}
             (Verdict::Later, _) => return Ok(Frame::Later),
             (Verdict::Refused(_), Err(error)) => {

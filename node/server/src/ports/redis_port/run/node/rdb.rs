@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-
 use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
 use kelp_redis::rdb::{Dialect, RdbOptions, RdbPiece, RdbTotals};

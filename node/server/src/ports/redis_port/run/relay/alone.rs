@@ -9,7 +9,7 @@ use kelp_redis::route::{DirectCommand, Route};
 use kelp_state::shard::Target;
 
 use super::round::turn_back;
-use super::{answer_relayed, invalidate, relayed};
+use super::{answer_relayed, relayed};
 use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::execute::Call;
@@ -38,7 +38,8 @@ pub(crate) fn spread(
     Next::alone(async move {
         let result = spread.command(command, &arguments).await;
         Next::then(move |scheduler, meta| {
-            invalidate(&scheduler.connection, meta.command, &arguments);
+            let recipient = &scheduler.connection.recipient;
+            recipient.invalidate_read(command, &arguments);
             match result {
                 Ok(reply) if !command.may_write() => Next::EncodedRead(reply.encode(meta.version)),
                 result => Next::reply(result),
@@ -96,8 +97,9 @@ pub(crate) fn exec_elsewhere(
     Next::alone(async move {
         let result = relayed.next().await;
         Next::then(|scheduler, _| {
-            for own in &queue {
-                invalidate(&scheduler.connection, Some(own.command), &own.arguments);
+            let recipient = &scheduler.connection.recipient;
+            for queued in &queue {
+                recipient.invalidate_read(queued.command, &queued.arguments);
             }
             finish_transaction(queue, result, answer_relayed)
         })

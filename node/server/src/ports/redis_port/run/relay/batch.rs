@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use kelp_state::GroupId;
 
-use super::invalidate;
 use super::parallel_shards::ParallelShards;
 use crate::ports::failure::{Effect, Result};
 use crate::ports::redis_port::command_meta::CommandMeta;
@@ -57,7 +56,9 @@ impl Batch {
             .commands
             .pop_front()
             .expect("each call has its command");
-        invalidate(connection, meta.command, &call.request.commands[0]);
+        let command = meta.command.expect("it has a plan");
+        let words = &call.request.commands[0];
+        connection.recipient.invalidate_read(command, words);
         let failure = match result {
             Ok(done) => {
                 return (

@@ -164,7 +164,6 @@ impl View {
             database: call.database,
             trial: None,
         };
-
         // The next reply is encoded straight into the output.
         if meta.slot == replies.slots.next_reply()
             && !replies.slots.is_silent(meta.slot)
@@ -231,7 +230,6 @@ fn append_value(
         return false;
     };
     pass.time_slice.add(GET_WORK);
-
     if !replies.has_memory_for(&reply) {
         return false;
     }

@@ -37,7 +37,7 @@ pub(crate) fn scan(connection: &Connection, arguments: &[Bytes]) -> Next {
     let context = Arc::clone(&connection.context);
     Next::alone(async move {
         job.filter.after = last_key(context, database, Cursor::from_number(cursor)).await;
-        Next::then(|scheduler, _| Next::Read(Read::Scan(scheduler.connection.database, job)))
+        Next::then(|own, _| Next::Read(Read::Scan(own.connection.database, job)))
     })
 }
 
