@@ -2,9 +2,7 @@
 //!
 //! ARCHITECTURE.md lists the folders in the order in which they may import each other.
 //!
-//! Spawn a task with `task::spawn`, or with `VitalTasks::spawn` if its panic must stop the node.
-//! Both box the future, which keeps the build short. For the same reason, use `task::join_few` for
-//! a few futures, and `SmallMap` for a few entries.
+//! Spawn a task with `VitalTasks::spawn` if its panic must stop the node.
 
 #![expect(
     missing_docs,

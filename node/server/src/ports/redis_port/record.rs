@@ -12,17 +12,16 @@ use kelp_redis::route::{AclCommand, NodeCommand, Route};
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{DATABASE_COUNT, Settings};
 
-use super::RedisContext;
 use super::arguments::Arguments;
 use super::connection::Connection;
 use super::connection::login::Login;
+use super::input_pass::InputPass;
 use super::node::clients::Client;
-use super::pass::Pass;
 use super::plan::{Place, Plan};
 use super::replies::Replies;
 use super::run::incoming::Incoming;
-use super::slot_use;
 use super::state::Queued;
+use super::{RedisContext, slot_use};
 use crate::ports::admission::{bulk_delete, deletes_much};
 use crate::ports::shard::{Locality, is_flush};
 
@@ -30,7 +29,7 @@ use crate::ports::shard::{Locality, is_flush};
 pub(super) fn record(
     connection: &Connection,
     replies: &mut Replies,
-    pass: &mut Pass,
+    pass: &mut InputPass,
     plan: Plan,
     incoming: &mut Incoming<'_, '_>,
 ) {
@@ -44,7 +43,7 @@ pub(super) fn record(
         let Replies {
             recorder, slots, ..
         } = replies;
-        let slot = incoming.mark.map_or(slots.next_slot(), |mark| mark.slot);
+        let slot = incoming.meta.map_or(slots.next_slot(), |meta| meta.slot);
         recorder.observe(connection, slots, slot, command, arguments.words());
     }
     if touches(command, facts.settings, &connection.client) && plan.is_for_own_shard() {

@@ -7,8 +7,8 @@ use kelp_seams::Monotonic;
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
+use super::command_meta::CommandMeta;
 use super::connection::Connection;
-use super::mark::Mark;
 use super::state::{Pipeline, ReplyClock, ReplyOrder};
 use crate::observe::CommandResult;
 use crate::ports::connections::memory_use::MemoryUse;
@@ -62,50 +62,56 @@ impl Replies {
         bytes <= SMALL_REPLY_BYTES || bytes <= self.memory.reply_bytes_free()
     }
 
+    /// Whether the reply in `slot` may be produced now. The one that all others wait for needs no memory.
+    #[inline]
+    pub(super) fn may_serve(&self, slot: u64) -> bool {
+        self.memory.may_serve()
+            || (slot == self.slots.next_reply() && self.memory.output.is_empty())
+    }
+
+    /// Whether all commands are answered, and their replies sent.
+    #[inline]
+    pub(super) fn is_drained(&self) -> bool {
+        self.slots.len() == 0 && self.memory.output.is_empty()
+    }
+
     /// Accounts for a command that has its reply, or will get none.
     pub(super) fn finished(
         &mut self,
         connection: &Connection,
-        mark: &Mark,
+        meta: &CommandMeta,
         result: CommandResult,
         now: Monotonic,
     ) {
-        self.memory.in_flight_bytes -= mark.held_bytes;
+        self.memory.in_flight_bytes -= meta.held_bytes;
         self.memory.waiting_bytes = self.slots.bytes();
         self.clock.replied(self.slots.next_reply(), now);
-        let elapsed = now.saturating_duration_since(mark.started);
-        let Mark {
-            command, started, ..
-        } = *mark;
+        let elapsed = now.saturating_duration_since(meta.started);
+        let command = meta.command;
         let finished = Finished {
             command: command.map(|command| command.index),
-            kind: mark.kind,
+            kind: meta.kind,
             result,
-            started,
+            started: meta.started,
         };
-        let (recorder, caller) = (&mut self.recorder, &connection.login.caller);
-        recorder.count(&connection.context, finished);
-        recorder.note_if_slow(
-            &connection.context,
-            &connection.client,
-            caller,
-            mark,
-            elapsed,
-        );
+        let (context, caller) = (&connection.context, &connection.login.caller);
+        self.recorder.count(context, finished);
+        self.recorder
+            .note_if_slow(context, &connection.client, caller, meta, elapsed);
         // An answered command is not repeated.
-        drop(self.slots.take_repeatable(mark.slot));
+        drop(self.slots.take_repeatable(meta.slot));
         let request = Answered {
             operation: command.map_or("unknown", |command| command.name),
             status: match result {
                 CommandResult::Success => "ok",
                 CommandResult::Failure | CommandResult::Refusal => "error",
             },
-            bytes: mark.bytes,
-            key: mark.key,
-            caller: &connection.login.caller,
+            bytes: meta.bytes,
+            key: meta.key,
+            caller,
             took: elapsed,
-            is_major: mark.is_major,
+            is_major: meta.is_major,
         };
-        connection.context.port.slow_log.note(request, now);
+        context.port.slow_log.note(request, now);
     }
 }

@@ -22,7 +22,7 @@ use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::apply_failure;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::proposal::{Purpose, is_deferred};
 use crate::ports::redis_port::shard::outcome_at_owner;
 use crate::ports::relay::{Fate, execute_once};
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -202,7 +202,8 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
             return result;
         }
         let outcome = outcome_at_owner(context, call, Purpose::Detached).await?;
-        if !was_not_executed(&outcome) || clock.monotonic() >= end {
+        let may_repeat = is_deferred(&outcome) || matches!(outcome, WriteOutcome::NotExecuted(_));
+        if !may_repeat || clock.monotonic() >= end {
             let executed = context.executed(outcome, Purpose::Detached).await;
             return executed?.into_result();
         }
@@ -213,16 +214,10 @@ async fn push_chunk(context: &RedisContext, call: &Call, target: Target) -> Resu
 /// Pushes under a number. `None` if this shard has the key.
 async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> Option<Result<()>> {
     let (command, _) = call.command().ok()?;
+    let (port, relay) = (&context.port, &context.services.relay);
     let pushed = async {
         loop {
-            match execute_once(
-                &context.port,
-                &context.services.relay,
-                target,
-                command.clone(),
-            )
-            .await?
-            {
+            match execute_once(port, relay, target, command.clone()).await? {
                 Fate::Cancelled => tokio::time::sleep(RETRY_PAUSE).await,
                 Fate::Executed(reply) => return Some(Failure::of_reply(&reply)),
                 Fate::Other(reply) => return Some(apply_failure(&reply)),
@@ -234,14 +229,6 @@ async fn push_elsewhere(context: &RedisContext, call: &Call, target: Target) -> 
         .await
         .unwrap_or_else(late)?;
     Some(failure.map_or(Ok(()), Err))
-}
-
-fn was_not_executed(outcome: &WriteOutcome) -> bool {
-    match outcome {
-        WriteOutcome::Done { reply, .. } => reply.status == kelp_state::ReplyStatus::TryAgain,
-        WriteOutcome::NotExecuted(_) => true,
-        WriteOutcome::Executed | WriteOutcome::Unknown => false,
-    }
 }
 
 pub(in crate::ports::redis_port) fn warn_of_loss(error: &Failure) {

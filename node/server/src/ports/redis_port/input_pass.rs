@@ -1,7 +1,7 @@
 //! What the commands of one pass over the input share: a clock reading, the node's facts and a view.
 //!
 //! A view serves only commands that had arrived before it was requested. The only voter gets one at
-//! once, which serves the whole pass: that ends with [`Pass::end`], before the socket is read
+//! once, which serves the whole pass: that ends with [`InputPass::end`], before the socket is read
 //! again. The view that a script has waited for serves the input that had arrived with the script.
 
 use kelp_redis::command::Command;
@@ -12,15 +12,19 @@ use kelp_state::StateView;
 use super::RedisContext;
 use super::plan::facts::{NodeFacts, Pause};
 use super::replies::recorder::is_observed;
+use super::timeouts::DEADLINE;
 use crate::ports::shard::OwnSlots;
 
 /// The shortest input with enough commands for a prefetch: `GET k` has 20 bytes.
 const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
 
+/// The work after which other connections get a turn: a millisecond or two.
+pub(super) const TURN_WORK_MAX: u64 = 512 << 10;
+
 #[derive(Default)]
-pub(super) struct Pass {
+pub(super) struct InputPass {
     now: Option<Monotonic>,
-    view: Option<StateView>,
+    pub(super) view: Option<StateView>,
     /// The bytes after the last parsed command that `view` may serve.
     served_bytes: usize,
     /// The bytes that had arrived behind the last parsed command.
@@ -33,7 +37,12 @@ pub(super) struct Pass {
     /// Whether those are of this pass, and nothing that it has run can have changed them.
     has_facts: bool,
     pub(super) last_command: Option<&'static Command>,
+    pub(super) time_slice: TimeSlice,
 }
+
+/// The work since the connection's task last let others run.
+#[derive(Default)]
+pub(super) struct TimeSlice(u64);
 
 /// The input that had arrived behind a command when it was parsed.
 #[derive(Clone, Copy)]
@@ -41,7 +50,7 @@ pub(super) struct Arrived {
     bytes: usize,
 }
 
-impl Pass {
+impl InputPass {
     /// Notes a command of `bytes`, at the start of `input_bytes` that are not consumed yet.
     #[inline]
     pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
@@ -103,8 +112,9 @@ impl Pass {
             .get_or_insert_with(|| context.port.clock.monotonic())
     }
 
-    pub(super) fn view(&self) -> Option<&StateView> {
-        self.view.as_ref()
+    /// The deadline of the writes of this pass.
+    pub(super) fn write_deadline(&mut self, context: &RedisContext) -> Monotonic {
+        self.now(context) + context.outage.time_max(DEADLINE)
     }
 
     /// Takes the view of the only voter, if the node is that. Returns whether the pass has one, on
@@ -135,7 +145,8 @@ impl Pass {
     /// Notes a command that was answered while it was parsed.
     #[inline]
     pub(super) fn note_answered(&mut self, command: &'static Command) {
-        (self.last_command, self.has_answered) = (Some(command), true);
+        self.last_command = Some(command);
+        self.has_answered = true;
     }
 
     /// Whether it has started or answered a command.
@@ -151,6 +162,16 @@ impl Pass {
     /// Call it before a command takes a view of its own: a later read must not see an older state.
     pub(super) fn drop_view(&mut self) {
         self.view = None;
+    }
+}
+
+impl TimeSlice {
+    pub(super) fn add(&mut self, work: u64) {
+        self.0 += work;
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        self.0 >= TURN_WORK_MAX
     }
 }
 
@@ -195,14 +216,14 @@ mod tests {
         };
         let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams);
         let view = StateView::new(database.unwrap().unlogged_keyspace("state").unwrap().view());
-        let mut pass = Pass::default();
+        let mut pass = InputPass::default();
         pass.begin_command(30, 100);
         pass.share_view(view, pass.arrived());
         pass.begin_command(40, 500);
-        assert!(pass.view().is_some());
+        assert!(pass.view.is_some());
         pass.begin_command(31, 460);
-        assert!(pass.view().is_none());
+        assert!(pass.view.is_none());
         pass.begin_command(10, 429);
-        assert!(pass.view().is_none());
+        assert!(pass.view.is_none());
     }
 }
