@@ -301,7 +301,7 @@ impl ClusterView {
         }
         let health = match self.health {
             Health::Healthy => "healthy".to_owned(),
-            Health::Degraded => "degraded: it serves, but not every node is well".to_owned(),
+            Health::Degraded => "degraded: it serves, but not every node is healthy".to_owned(),
             Health::NoQuorum => {
                 format!(
                     "no quorum: writes are refused until {} voters are up",

@@ -31,7 +31,7 @@ pub(crate) fn end_failure(end: &NodeEnd) -> Failure {
     } else {
         Exit::Failed
     };
-    Failure::new(exit, format!("the node cannot go on: {}", end.reason))
+    Failure::new(exit, format!("the node cannot continue: {}", end.reason))
 }
 
 /// The exit code and advice for each startup error.

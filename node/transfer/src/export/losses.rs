@@ -68,7 +68,7 @@ fn of_tsv(omitted: Omitted) -> Option<String> {
     };
     let (names, flags) = (names.join(", "), flags.join(" "));
     (!names.is_empty()).then(|| {
-        format!("the tsv lacks {names}: {AS_JSONL} all{deadlines}, and {flags} asks for less")
+        format!("the tsv lacks {names}: {AS_JSONL} all{deadlines}, and {flags} leaves that out")
     })
 }
 
@@ -76,7 +76,7 @@ fn of_tsv(omitted: Omitted) -> Option<String> {
 fn of_node(totals: RdbTotals) -> impl Iterator<Item = String> {
     let fields = format!(
         "Redis 7.2 has no TTL for hash fields, which the file lacks for {}: `kelp export --rdb-for \
-         redis-7.4` or `--rdb-for valkey-9` keeps it, and --without field-ttls asks for less",
+         redis-7.4` or `--rdb-for valkey-9` keeps it, and --without field-ttls leaves that out",
         counted(totals.lost_field_ttls, "field")
     );
     let releases = format!(
@@ -91,16 +91,16 @@ fn of_node(totals: RdbTotals) -> impl Iterator<Item = String> {
     );
     let keys = format!(
         "Redis has 16 databases, so the file lacks {} of the others: {AS_JSONL} them, and \
-         --database 0-15 asks for less",
+         --database 0-15 leaves that out",
         counted(totals.lost_keys, "key")
     );
     let withheld = format!(
         "the user may not read {}: that needs the role read, and --without \
-         collections,long-strings asks for less",
+         collections,long-strings leaves that out",
         counted(totals.withheld_keys, "key")
     );
     let functions = "the user may not read the functions: that needs the role backup or the rule \
-                     +function|list, and --without functions asks for less";
+                     +function|list, and --without functions leaves that out";
     let losses = [
         (totals.lost_field_ttls > 0).then_some(fields),
         (totals.lost_releases > 0).then_some(releases),
