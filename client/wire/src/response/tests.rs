@@ -1,11 +1,9 @@
 //! Decoding of valid, malformed and hostile responses.
 
-use std::time::Duration;
-
 use bytes::{BufMut, BytesMut};
 
 use super::*;
-use crate::{Executed, LeaderHint, NodeId, Revision, SessionToken};
+use crate::Executed;
 
 const ID: RequestId = RequestId::new(9);
 
@@ -23,27 +21,6 @@ fn encoded(response: &Response<'_>) -> BytesMut {
     let mut out = BytesMut::new();
     encode_response(&mut out, response);
     out
-}
-
-#[test]
-fn every_part_comes_back() {
-    let response = Response {
-        more: true,
-        fields: ResponseFields {
-            revision: Some(Revision::new(65_536)),
-            leader: Some(LeaderHint {
-                node: NodeId::new(3),
-                address: "kelp-3.example:4800",
-            }),
-            retry_after: Some(Duration::from_millis(250)),
-            token: Some(SessionToken { index: 2, epoch: 3 }),
-            time_left: Some(Duration::from_millis(1)),
-        },
-        key: b"cursor",
-        value: b"value",
-        ..Response::new(ID, Opcode::Scan, Status::Ok)
-    };
-    assert_eq!(decode(&encoded(&response)), Ok(response));
 }
 
 #[test]

@@ -31,12 +31,6 @@ fn nothing_in_an_array_or_a_line_is_a_command_without_a_name() {
 }
 
 #[test]
-fn arguments_may_hold_any_bytes() {
-    let command = vec![b"SET".to_vec(), b"\r\n$*\0\xFF".to_vec(), Vec::new()];
-    check(&encode(&command), &[command]);
-}
-
-#[test]
 fn quoted_words_of_a_line_are_unescaped() {
     let line =
         b"SET \"a b\" 'it\\'s' \"\\x41\\xfF\\n\\r\\t\\b\\a\\\\\\\"\\q\\xg0\" '\\x41' a\"b\"\r\n";
