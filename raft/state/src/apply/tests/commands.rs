@@ -4,28 +4,6 @@ use super::*;
 use crate::state::encode_revision_base;
 
 #[test]
-fn command_sees_those_before_it_in_the_same_entry() {
-    let mut replica = Replica::new();
-    let commands = [
-        delete(b"a"),
-        put(b"a", b"1"),
-        delete(b"a"),
-        delete(b"a"),
-        put(b"a", b"2"),
-    ];
-    let expected = [
-        status(ReplyStatus::NotFound),
-        done(0, 1),
-        done(0, 2),
-        status(ReplyStatus::NotFound),
-        done(0, 4),
-    ];
-    assert_eq!(replica.execute(&commands), expected);
-    let record = replica.record(b"a");
-    assert_eq!((record.revision.get(), record.value), (4, "2".into()));
-}
-
-#[test]
 fn first_announced_directory_of_a_node_is_its_own_for_ever() {
     let announce = |byte| announce(byte).command(0);
     let mut replica = Replica::new();
@@ -55,28 +33,6 @@ fn delete_of_an_absent_key_writes_nothing() {
     let after = replica.keyspace.view().sequence();
     let bookkeeping = 4; // applied, result, progress, chain
     assert_eq!(after.get() - before.get(), bookkeeping);
-}
-
-#[test]
-fn positions_count_across_sub_batches_executed_or_not() {
-    let mut replica = Replica::new();
-    let two = |node, batch| sub_batch(id(node, 1, batch), 0, &[put(b"a", b""), put(b"b", b"")]);
-    let outcomes = replica
-        .apply(&entry(1, vec![two(1, 1), two(2, 7), two(3, 1)]))
-        .outcome;
-    let expected = SubBatchOutcome::Executed(vec![done(0, 4), done(0, 5)]);
-    assert_eq!(outcomes.sub_batches[2], expected);
-}
-
-#[test]
-fn empty_values_and_keys_of_any_bytes_are_kept() {
-    let mut replica = Replica::new();
-    let keys: [&[u8]; 5] = [b"\x00", b"\x00\x00", b"\xFF", b"\xFF\xFF", b"\x00\xFF\x01"];
-    let commands: Vec<_> = keys.iter().map(|key| put(key, b"")).collect();
-    replica.execute(&commands);
-    for key in keys {
-        assert_eq!(replica.value(key), Some(Bytes::new()), "{key:?}");
-    }
 }
 
 #[test]

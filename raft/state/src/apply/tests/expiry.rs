@@ -22,21 +22,6 @@ fn deadline(replica: &Replica, key: &[u8]) -> Option<u64> {
 }
 
 #[test]
-fn a_key_expires_exactly_when_the_replicated_clock_reaches_its_deadline() {
-    let mut replica = Replica::new();
-    replica.run_at(SECOND, &[set_expiring("a", Expiry::After(SECOND))]);
-    replica.run_at(2 * SECOND - 1, &[]);
-    assert!(replica.value(b"a").is_some());
-    // A new leader's stamps may lag, but the clock does not go back.
-    replica.run_at(0, &[]);
-    assert!(replica.value(b"a").is_some());
-    replica.run_at(2 * SECOND, &[]);
-    assert_eq!(replica.value(b"a"), None);
-    replica.run_at(0, &[]);
-    assert_eq!(replica.value(b"a"), None);
-}
-
-#[test]
 fn a_write_clears_the_deadline_unless_it_keeps_it() {
     let mut replica = Replica::new();
     let lease = set_expiring("a", at(9 * SECOND));

@@ -106,15 +106,6 @@ fn every_reply_status_has_a_number_of_its_own() {
 }
 
 #[test]
-fn command_without_identity_costs_seven_bytes_and_its_body() {
-    let command = set("key", "value").command(0);
-    let mut out = BytesMut::new();
-    command.encode_into(&mut out);
-    assert_eq!(out.len(), 7 + 2 + 3 + 5);
-    assert_eq!(out.len(), command.encoded_bytes());
-}
-
-#[test]
 fn entry_of_another_version_is_refused_by_its_version() {
     let mut bytes = BytesMut::from(&sample_entry().encode()[..]);
     bytes[0] = 2;

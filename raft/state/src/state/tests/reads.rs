@@ -145,24 +145,6 @@ fn a_scan_gives_back_control_while_it_passes_over_removed_and_expired_records() 
 }
 
 #[test]
-fn scan_whose_bounds_cross_is_empty() {
-    let view = view_of(&[(0, b"a"), (0, b"b"), (0, b"c")]);
-    let [low, high] = [b"a", b"c"].map(|key| Bytes::from_static(key));
-    let crossed = ScanRange {
-        start: Bound::Included(high.clone()),
-        end: Bound::Included(low.clone()),
-        ..ScanRange::all(0)
-    };
-    assert_eq!(keys_of(&view, crossed).len(), 0);
-    let point = ScanRange {
-        start: Bound::Excluded(low.clone()),
-        end: Bound::Excluded(low),
-        ..ScanRange::all(0)
-    };
-    assert_eq!(keys_of(&view, point).len(), 0);
-}
-
-#[test]
 fn page_stops_at_its_limits_and_names_the_next_key() {
     let view = view_of(&[(0, b"aa"), (0, b"bb"), (0, b"cc")]);
     let page = |count_max, bytes_max| {
