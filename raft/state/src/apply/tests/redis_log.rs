@@ -44,6 +44,34 @@ fn result_line(writes: u64, work: u64, reply: &[u8]) -> String {
     format!("  writes {writes:016x} work {work} {}\n", reply.trim_end())
 }
 
+/// The line of a golden file for `operations`, which leave `replica` unchanged.
+fn trial_line(replica: &Replica, operations: &[Operation]) -> String {
+    let (replies, batch, effects) = replica.trial(operations);
+    result_line(writes_hash(&batch), effects.work, &replies[0].value)
+}
+
+fn raised(mut replica: Replica, version: u32) -> Replica {
+    replica.run_at(NOW, &[raise(version)]);
+    replica
+}
+
+/// Runs `lines` in order on both replicas, and compares the results with the golden file `name`.
+fn check_in_sequence<'a>(
+    name: &str,
+    mut replicas: [Replica; 2],
+    lines: impl Iterator<Item = &'a str>,
+) {
+    let mut golden = String::new();
+    for line in lines {
+        writeln!(golden, "{line:.80}").unwrap();
+        for replica in &mut replicas {
+            golden += &trial_line(replica, &[redis(line)]);
+            replica.run_at(NOW, &[redis(line)]);
+        }
+    }
+    crate::testing::golden::check_text(name, &golden);
+}
+
 /// After a release, a difference here needs a new feature version, not a new golden file.
 #[test]
 fn every_data_command_has_its_golden_reply_work_and_writes() {
@@ -106,8 +134,7 @@ fn version_9_has_its_golden_replies_work_and_writes() {
     for line in NEW_EXAMPLES.lines().chain(changed) {
         writeln!(golden, "{line}").unwrap();
         for replica in &replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            golden += &trial_line(replica, &[redis(line)]);
         }
     }
     crate::testing::golden::check_text("applied_redis_9.txt", &golden);
@@ -117,17 +144,12 @@ fn version_9_has_its_golden_replies_work_and_writes() {
 #[test]
 fn version_13_has_its_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let replicas = [12, 13].map(|version| {
-        let mut replica = filled(Replica::new(), LARGE);
-        replica.run_at(NOW, &[raise(version)]);
-        replica
-    });
+    let replicas = [12, 13].map(|version| raised(filled(Replica::new(), LARGE), version));
     let mut golden = String::new();
     for line in OWN_EXAMPLES.lines() {
         writeln!(golden, "{line}").unwrap();
         for replica in &replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            golden += &trial_line(replica, &[redis(line)]);
         }
     }
     crate::testing::golden::check_text("applied_redis_13.txt", &golden);
@@ -137,69 +159,33 @@ fn version_13_has_its_golden_replies_work_and_writes() {
 #[test]
 fn version_19_has_its_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let mut replicas = [18, 19].map(|version| {
-        let mut replica = Replica::new();
-        replica.run_at(NOW, &[raise(version)]);
-        replica
-    });
-    let mut golden = String::new();
-    for line in EXAMPLES_19.lines() {
-        writeln!(golden, "{line:.80}").unwrap();
-        for replica in &mut replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
-            replica.run_at(NOW, &[redis(line)]);
-        }
-    }
-    crate::testing::golden::check_text("applied_redis_19.txt", &golden);
+    let replicas = [18, 19].map(|version| raised(Replica::new(), version));
+    check_in_sequence("applied_redis_19.txt", replicas, EXAMPLES_19.lines());
 }
 
 /// Each line follows the earlier ones, and has the results below feature version 22 and at it.
 #[test]
 fn the_bounds_of_version_22_have_their_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let mut replicas = [EXACT_FEATURES - 1, EXACT_FEATURES].map(|version| {
-        let mut replica = Replica::new();
-        replica.run_at(NOW, &[raise(version)]);
-        replica
-    });
-    let mut golden = String::new();
-    for line in include_str!("../../../../redis/testdata/examples_bounds.txt").lines() {
-        writeln!(golden, "{line:.80}").unwrap();
-        for replica in &mut replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
-            replica.run_at(NOW, &[redis(line)]);
-        }
-    }
-    crate::testing::golden::check_text("applied_bounds_22.txt", &golden);
+    let replicas =
+        [EXACT_FEATURES - 1, EXACT_FEATURES].map(|version| raised(Replica::new(), version));
+    let lines = include_str!("../../../../redis/testdata/examples_bounds.txt").lines();
+    check_in_sequence("applied_bounds_22.txt", replicas, lines);
 }
 
 /// Each line follows the earlier ones, and has the results below feature version 23 and at it.
 #[test]
 fn the_commands_of_version_23_have_their_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let mut replicas = [EXACT_FEATURES, MIGRATION_FEATURES].map(|version| {
-        let mut replica = filled(Replica::new(), LARGE);
-        replica.run_at(NOW, &[raise(version)]);
-        replica
-    });
+    let replicas = [EXACT_FEATURES, MIGRATION_FEATURES]
+        .map(|version| raised(filled(Replica::new(), LARGE), version));
     let effects = [
         "xinfo stream x",
         "eval \"return {tostring({}), tostring(pcall), server.call('get', 'n')}\" 0",
         "eval \"cjson.decode_array_with_array_mt(true) return cjson.encode(cjson.decode('[]'))\" 0",
     ];
     let lines = include_str!("../../../../redis/testdata/examples_commands_23.txt").lines();
-    let mut golden = String::new();
-    for line in lines.chain(effects) {
-        writeln!(golden, "{line:.80}").unwrap();
-        for replica in &mut replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
-            replica.run_at(NOW, &[redis(line)]);
-        }
-    }
-    crate::testing::golden::check_text("applied_commands_23.txt", &golden);
+    check_in_sequence("applied_commands_23.txt", replicas, lines.chain(effects));
 }
 
 #[test]
@@ -217,9 +203,8 @@ fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes
     ];
     for (line, operation) in lines.map(|line| (line, redis(line))).chain(opcodes) {
         let operations = [operation];
-        let (replies, batch, effects) = replica.trial(&operations);
         writeln!(golden, "{line}").unwrap();
-        golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+        golden += &trial_line(&replica, &operations);
         replica.run_at(NOW, &operations);
     }
     for stamp in (NOW..NOW + 200_000).step_by(50_000) {
@@ -238,16 +223,13 @@ fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes
 #[test]
 fn pages_of_version_11_have_their_golden_replies_work_and_writes() {
     SORTS_WRITES.set(true);
-    let (mut paged, mut unconverted) = (Replica::new(), filled(Replica::new(), LARGE));
-    for replica in [&mut paged, &mut unconverted] {
-        replica.run_at(NOW, &[raise(11)]);
-    }
+    let paged = raised(Replica::new(), 11);
+    let unconverted = raised(filled(Replica::new(), LARGE), 11);
     let (mut replicas, mut golden) = ([filled(paged, LARGE), unconverted], String::new());
     for line in EXAMPLES.lines().filter(|line| !line.starts_with("command")) {
         writeln!(golden, "{line:.80}").unwrap();
         for replica in &replicas {
-            let (replies, batch, effects) = replica.trial(&[redis(line)]);
-            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+            golden += &trial_line(replica, &[redis(line)]);
         }
     }
     let [_, unconverted] = &mut replicas;
