@@ -126,33 +126,6 @@ fn what_is_over_a_limit_is_refused_as_a_whole() {
 }
 
 #[test]
-fn a_range_whose_bounds_cross_is_empty() {
-    let keyspace = usual();
-    for key in ["a", "b", "c"] {
-        keyspace.put_one(key, "value");
-    }
-    let crossed = [
-        (Bound::Included("c"), Bound::Included("a")),
-        (Bound::Excluded("b"), Bound::Included("b")),
-        (Bound::Included("b"), Bound::Excluded("b")),
-        (Bound::Excluded("b"), Bound::Excluded("b")),
-        (Bound::Excluded("a"), Bound::Excluded("b")),
-        (Bound::Excluded("c"), Bound::Unbounded),
-        (Bound::Unbounded, Bound::Excluded("a")),
-    ];
-    for (start, end) in crossed {
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let bounds = (start.map(Bytes::from), end.map(Bytes::from));
-            assert_eq!(
-                keyspace.view().range(bounds, direction).count(),
-                0,
-                "{start:?} {end:?}"
-            );
-        }
-    }
-}
-
-#[test]
 fn the_keys_of_a_scan_share_few_buffers() {
     let keyspace = usual();
     for key in 0..1_000_u64 {

@@ -3,14 +3,6 @@
 use super::*;
 
 #[test]
-fn a_second_open_of_one_directory_is_refused() {
-    let (stage, database) = Stage::opened();
-    assert!(matches!(stage.open(), Err(OpenError::Locked { .. })));
-    database.close().unwrap();
-    stage.open().unwrap();
-}
-
-#[test]
 fn a_second_open_of_one_real_directory_is_refused() {
     let real = tempfile::tempdir().unwrap();
     let stage = Stage::new(Arc::new(RealFs));

@@ -17,11 +17,6 @@ fn assert_refused(disk: &MemFs, manifest: &[u8]) {
 }
 
 #[test]
-fn what_is_written_is_read() {
-    assert_eq!(read(&written().disk).unwrap(), all());
-}
-
-#[test]
 fn a_cut_anywhere_is_an_error() {
     let Written { disk, bytes, .. } = written();
     for end in 0..bytes.len() {

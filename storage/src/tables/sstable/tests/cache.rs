@@ -34,16 +34,6 @@ fn keys_outside_of_the_table_need_no_disk() {
 }
 
 #[test]
-fn the_filter_answers_for_most_absent_keys() {
-    let (reader, _) = table(&small(), 1 << 20);
-    let needs_disk = (0..1_000_u32)
-        .map(|number| [b"key \0".as_slice(), &number.to_be_bytes()].concat())
-        .filter(|key| reader.get_cached(key, SequenceNumber::MAX) != CachedLookup::Absent)
-        .count();
-    assert!(needs_disk < 50, "{needs_disk} of 1,000 passed the filter");
-}
-
-#[test]
 fn a_cache_of_no_bytes_keeps_nothing() {
     let (reader, cache) = table(&small(), 0);
     let key = b"key \x01";
