@@ -1,5 +1,6 @@
 //! Which failures the client retries, and which it must not.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -80,10 +81,7 @@ async fn write_whose_outcome_is_unknown_is_never_repeated() {
     let node = async { drop(a.ignore_first().await) };
     let (written, ()) = tokio::join!(client.put("k", "v"), node);
     let error = written.unwrap_err();
-    assert!(
-        matches!(error, ClientError::OutcomeUnknown { .. }),
-        "{error}"
-    );
+    assert_matches!(error, ClientError::OutcomeUnknown { .. });
     assert_eq!(error.executed(), Executed::Unknown);
     assert!(b.is_idle() && a.is_idle());
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -109,12 +110,10 @@ fn only_entries_that_continue_the_log_are_taken() {
         vec![entry(3, 1), entry(5, 1)],
     ] {
         let error = refused(entries);
-        assert!(matches!(error, StorageError::NotContiguous { .. }));
+        assert_matches!(error, StorageError::NotContiguous { .. });
     }
     let error = refused(vec![entry(3, ENTRY_BYTES_MAX + 1)]);
-    assert!(
-        matches!(error, StorageError::TooLarge { size_max, .. } if size_max == ENTRY_BYTES_MAX)
-    );
+    assert_matches!(error, StorageError::TooLarge { size_max, .. } if size_max == ENTRY_BYTES_MAX);
     assert_eq!(log.last(), Some(entry(2, 10).position()));
 }
 
@@ -183,10 +182,7 @@ fn entries_of_the_largest_size_are_taken() {
 fn a_vote_too_long_is_refused() {
     let (log, _executor) = log();
     let refused = log.put_vote(&[0; 65], Box::new(|result| assert!(result.is_err())));
-    assert!(matches!(
-        refused,
-        Err(StorageError::TooLarge { what: "vote", .. })
-    ));
+    assert_matches!(refused, Err(StorageError::TooLarge { what: "vote", .. }));
     assert_eq!(log.vote(), None);
 }
 

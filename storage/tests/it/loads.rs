@@ -1,5 +1,6 @@
 //! A bulk load beside a writer, on real threads.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
@@ -104,9 +105,6 @@ fn a_write_that_may_not_wait_is_refused_during_a_merge() {
                 .unwrap();
         }));
         load.finish().unwrap();
-        assert!(matches!(
-            reported.try_recv(),
-            Ok(Ok(Some(StorageError::Stalled)))
-        ));
+        assert_matches!(reported.try_recv(), Ok(Ok(Some(StorageError::Stalled))));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! `KELP_REDIS_ROUNDS=N` runs N times as many cases.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -228,10 +229,7 @@ fn command_that_runs_out_of_budget_at_any_point_changes_nothing() {
         let work = usize::try_from(run(environment).0.work).unwrap();
         environment.work_max = generator.random.below(work) as u64;
         let (outcome, is_unchanged) = run(environment);
-        assert!(
-            matches!(outcome.reply, Reply::Error(_)),
-            "the budget was ignored"
-        );
+        assert_matches!(outcome.reply, Reply::Error(_), "the budget was ignored");
         assert!(is_unchanged && outcome.events.is_empty());
     });
 }
@@ -293,7 +291,7 @@ fn execute_on_damage(server: &Server, command: &[Bytes]) {
     let request = Request::command(command.to_vec(), server.version);
     let mut overlay = Overlay::default();
     let result = Context::new(&server.store, &mut overlay, server.environment, 0).execute(&request);
-    assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
+    assert_matches!(result, Ok(_) | Err(crate::Error::Corrupt(_)));
 }
 
 /// The table names the keys of a command separately from its handler, which may parse differently.

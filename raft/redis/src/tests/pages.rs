@@ -1,5 +1,7 @@
 //! Collections in pages against the same ones in rows, and the conversion between them.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 
 use crate::layout::{owner_of, record_key};
@@ -158,10 +160,7 @@ fn the_leader_converts_in_steps_that_no_client_notices() {
     };
     let before = (reads.map(|line| server.run(line)), revision(&server));
     let command = [split("kelp.maintain"), due(&server)].concat();
-    assert!(matches!(
-        server.call(command.clone()).reply,
-        Reply::Error(_)
-    ));
+    assert_matches!(server.call(command.clone()).reply, Reply::Error(_));
     server.features = first_with(Rules::has_pages);
     // The walk also passes the segments of a string.
     server.run("setbit bits 10000000 1");
@@ -173,8 +172,8 @@ fn the_leader_converts_in_steps_that_no_client_notices() {
             before
         );
     }
-    assert!(matches!(row_counts(&server, "z"), [5_000, 0, 80..100]));
-    assert!(matches!(row_counts(&server, "h"), [0, 0, 50..70]));
+    assert_matches!(row_counts(&server, "z"), [5_000, 0, 80..100]);
+    assert_matches!(row_counts(&server, "h"), [0, 0, 50..70]);
     assert_eq!(maintain_all(&mut server), 0);
 }
 
@@ -205,25 +204,13 @@ fn a_set_moves_to_rows_when_it_outgrows_pages_and_back_when_it_shrinks() {
         );
         row_counts(server, "s")
     };
-    assert!(matches!(
-        change(&mut server, "sadd s", 0..512),
-        [0, 0, (1..)]
-    ));
-    assert!(matches!(
-        change(&mut server, "sadd s", 512..540),
-        [(1..), 0, (1..)]
-    ));
+    assert_matches!(change(&mut server, "sadd s", 0..512), [0, 0, (1..)]);
+    assert_matches!(change(&mut server, "sadd s", 512..540), [(1..), 0, (1..)]);
     assert_eq!(change(&mut server, "sadd s", 540..700), [700, 0, 0]);
     assert_eq!(change(&mut server, "srem s", 449..700), [449, 0, 0]);
-    assert!(matches!(
-        change(&mut server, "srem s", 448..449),
-        [432, 0, (1..)]
-    ));
+    assert_matches!(change(&mut server, "srem s", 448..449), [432, 0, (1..)]);
     maintain_all(&mut server);
-    assert!(matches!(
-        change(&mut server, "srem s", 447..448),
-        [0, 0, (1..)]
-    ));
+    assert_matches!(change(&mut server, "srem s", 447..448), [0, 0, (1..)]);
 }
 
 #[test]
@@ -298,8 +285,9 @@ fn a_staged_copy_converts_first_and_notices_a_conversion_between_its_steps() {
     server.features = first_with(Rules::has_pages);
     let mut undisturbed = server.clone();
     maintain_all(&mut server);
-    assert!(
-        matches!(finish(&mut server, state), Reply::Error(text) if text.starts_with(b"TRYAGAIN"))
+    assert_matches!(
+        finish(&mut server, state),
+        Reply::Error(text) if text.starts_with(b"TRYAGAIN")
     );
     assert_eq!(finish(&mut undisturbed, Reply::bulk("")), Reply::Integer(1));
     assert_eq!(due(&undisturbed), [""; 0]);

@@ -3,6 +3,8 @@
 mod cut_off;
 mod late_learner;
 
+use std::assert_matches;
+
 use super::*;
 use crate::testing::{Cluster, ClusterOptions, Part, member, until};
 
@@ -140,10 +142,7 @@ async fn invalid_changes_get_specific_errors() {
     }
     change(&cluster, add(4)).await.unwrap();
     let refused = change(&cluster, promote(4)).await;
-    assert!(
-        matches!(refused, Err(MemberError::Lagging { behind, .. }) if behind > 0),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(MemberError::Lagging { behind, .. }) if behind > 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -172,10 +171,7 @@ async fn exactly_one_of_two_concurrent_changes_succeeds() {
         (Err(refused), Ok(made)) => (made, refused, [5, 4]),
         both => panic!("one is made: {both:?}"),
     };
-    assert!(
-        matches!(refused, MemberError::Busy | MemberError::Changed { .. }),
-        "{refused:?}"
-    );
+    assert_matches!(refused, MemberError::Busy | MemberError::Changed { .. });
     let again = raft.change_members(add(left_out), seen, DEADLINE).await;
     let expected = MemberError::Changed {
         expected: seen.unwrap(),

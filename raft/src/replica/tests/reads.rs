@@ -1,5 +1,7 @@
 //! Reads, stamps, roles and identity.
 
+use std::assert_matches;
+
 use futures_util::future::join_all;
 
 use super::*;
@@ -31,10 +33,7 @@ async fn a_leader_that_was_cut_off_gives_no_read_point() {
     let stale = cluster.raft(former).clone();
     let read = stale.read_index(DEADLINE);
     let error = read.await.unwrap_err();
-    assert!(
-        matches!(error, ReadError::NoQuorum | ReadError::NoLeader { .. }),
-        "{error:?}"
-    );
+    assert_matches!(error, ReadError::NoQuorum | ReadError::NoLeader { .. });
     let leader = cluster.leader_other_than(Some(former)).await;
     cluster.raft(leader).read_index(DEADLINE).await.unwrap();
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -90,7 +91,7 @@ fn an_interrupted_backup_keeps_the_previous_one() {
         full.fail_after(operation, "*", number, ENOSPC);
         let broken = BackupFolder::new(Arc::new(full), Path::new("/backup"));
         let error = back_up(&second, &broken).unwrap_err();
-        assert!(matches!(error, BackupError::Io { .. }), "{error}");
+        assert_matches!(error, BackupError::Io { .. });
         assert_eq!(folder(&disk).verify().unwrap(), backup_of(&first));
     }
     back_up(&second, &folder(&disk)).unwrap();
@@ -139,10 +140,7 @@ fn damage_is_named() {
 
     disk.flip(&path, 20);
     let error = folder(&disk).verify().unwrap_err();
-    assert!(
-        matches!(&error, BackupError::Damaged { path: named, .. } if *named == path),
-        "{error}"
-    );
+    assert_matches!(&error, BackupError::Damaged { path: named, .. } if *named == path);
     assert_eq!(back_up(&pinned, &folder(&disk)).unwrap(), 1);
     folder(&disk).verify().expect("the file was copied again");
     disk.remove(&path).unwrap();
@@ -172,12 +170,12 @@ fn a_copy_with_other_bytes_does_not_get_the_name() {
     let folder = folder(&disk);
     let _lock = folder.prepare().unwrap();
     let busy = folder.prepare().map(drop).unwrap_err();
-    assert!(matches!(busy, BackupError::Busy(_)), "{busy}");
+    assert_matches!(busy, BackupError::Busy(_));
     let mut copy = folder.copy(&file).unwrap();
     copy.write(&vec![0; usize::try_from(file.bytes).unwrap()])
         .unwrap();
     let error = copy.finish().unwrap_err();
-    assert!(matches!(error, BackupError::Damaged { .. }), "{error}");
+    assert_matches!(error, BackupError::Damaged { .. });
     assert!(!folder.has(&file).unwrap());
 }
 
@@ -186,12 +184,12 @@ fn other_directories_are_left_alone() {
     let disk = MemFs::new();
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let error = folder(&disk).read().unwrap_err();
-    assert!(matches!(error, BackupError::Missing(_)), "{error}");
+    assert_matches!(error, BackupError::Missing(_));
     for name in ["thesis.txt", "000012.sst", "export-01.sst", "a.sst.part"] {
         let path = Path::new("/backup").join(name);
         disk.create(&path).unwrap();
         let error = folder(&disk).prepare().map(drop).unwrap_err();
-        assert!(matches!(error, BackupError::Foreign(_)), "{error}");
+        assert_matches!(error, BackupError::Foreign(_));
         disk.remove(&path).unwrap();
     }
 }

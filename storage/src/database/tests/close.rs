@@ -1,5 +1,7 @@
 //! Submissions that race with `close`, and the order of callbacks.
 
+use std::assert_matches;
+
 use super::*;
 use crate::crash_driver::stop_watching;
 use crate::log::hard_state::Boot;
@@ -96,10 +98,7 @@ fn close_reports_writes_that_it_could_not_make_durable() {
         faults.fail_always(operation, "*", error);
         for _ in 0..2 {
             let closed = database.close();
-            assert!(
-                matches!(closed, Err(StorageError::Poisoned(_))),
-                "{closed:?}"
-            );
+            assert_matches!(closed, Err(StorageError::Poisoned(_)));
         }
         faults.clear();
         let keyspace = stage.open().unwrap().keyspace("test").unwrap();

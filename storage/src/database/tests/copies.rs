@@ -1,5 +1,6 @@
 //! Checkpoints, read-only databases and repair.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use super::shorthand::scan;
@@ -38,10 +39,7 @@ fn a_checkpoint_is_a_point_in_time_copy() {
     let target = Path::new("/checkpoint");
     database.checkpoint_to(target).unwrap();
     let again = database.checkpoint_to(target);
-    assert!(
-        matches!(again, Err(StorageError::Io(_))),
-        "it is there already"
-    );
+    assert_matches!(again, Err(StorageError::Io(_)), "it is there already");
     for key in 100..200 {
         put(&flushed, key);
         put(&fresh, key);
@@ -121,7 +119,7 @@ fn a_read_only_open_writes_nothing() {
     stage.flush(&own);
     let options = DatabaseOptions::for_tests();
     let open_read_only = || ReadOnlyDatabase::open(directory(), &options, &stage.seams);
-    assert!(matches!(open_read_only(), Err(OpenError::Locked { .. })));
+    assert_matches!(open_read_only(), Err(OpenError::Locked { .. }));
     let killed = disk.kill_clone();
     let killed_stage = Stage::on(&killed);
     let before = killed.files();
@@ -281,7 +279,7 @@ fn a_replica_is_not_repaired() {
     database.close().unwrap();
     drop((log, database));
     let refused = repair(&disk, directory());
-    assert!(matches!(refused, Err(RepairError::Replica(_))));
+    assert_matches!(refused, Err(RepairError::Replica(_)));
     assert!(stage.open().is_ok(), "it is as it was");
 }
 
@@ -319,10 +317,7 @@ fn a_listener_that_writes_is_refused_before_it_waits_for_its_own_thread() {
     put(&keyspace, 1);
     stage.flush(&keyspace);
     let refused = refused.lock().unwrap();
-    assert!(
-        matches!(*refused, Some(StorageError::Stalled)),
-        "{refused:?}"
-    );
+    assert_matches!(*refused, Some(StorageError::Stalled));
 }
 
 #[test]

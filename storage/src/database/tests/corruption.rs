@@ -1,5 +1,7 @@
 //! Damage to files at rest is either reported or harmless. It never silently loses durable data.
 
+use std::assert_matches;
+
 use super::*;
 use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
@@ -362,10 +364,7 @@ fn a_damaged_identity_is_corrupt_and_a_missing_one_refused() {
     assert_eq!(corrupt_file(&damaged), path);
     disk.remove(&path).unwrap();
     let refused = state(&disk).unwrap_err();
-    assert!(
-        matches!(refused, OpenError::NotADatabase { .. }),
-        "{refused:?}"
-    );
+    assert_matches!(refused, OpenError::NotADatabase { .. });
     assert!(!disk.exists(&path).unwrap(), "nothing was changed");
 }
 
@@ -385,17 +384,14 @@ fn files_of_another_database_are_refused() {
         let mixed = copy(&disk);
         take_foreign(&mixed, name);
         let refused = state(&mixed).unwrap_err();
-        assert!(
-            matches!(refused, OpenError::ForeignFile { .. }),
-            "{refused:?}"
-        );
+        assert_matches!(refused, OpenError::ForeignFile { .. });
     }
     let mixed = copy(&disk);
     for name in [IDENTITY, HARD_STATE] {
         take_foreign(&mixed, name);
     }
     let refused = state(&mixed).unwrap_err();
-    assert!(matches!(&refused, OpenError::ForeignFile { path } if *path != identity));
+    assert_matches!(&refused, OpenError::ForeignFile { path } if *path != identity);
 }
 
 #[test]
@@ -409,14 +405,14 @@ fn a_newer_format_is_refused_by_its_number() {
     })
     .unwrap();
     let refused = state(&disk).unwrap_err();
-    assert!(matches!(
+    assert_matches!(
         refused,
         OpenError::NewerFormat {
             found: 9,
             supported: 3,
             ..
         }
-    ));
+    );
 }
 
 #[test]
@@ -426,7 +422,7 @@ fn a_damaged_entry_is_found_when_it_is_read() {
     disk.flip(&oldest, 400);
     let log = site.database.log_of(3);
     let read = log.read(LogIndex::new(0)..LogIndex::new(1), usize::MAX);
-    assert!(matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest));
+    assert_matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest);
 }
 
 #[test]

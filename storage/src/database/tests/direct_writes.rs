@@ -1,5 +1,6 @@
 //! Writes that bypass the queue of the log, and values that it does not copy.
 
+use std::assert_matches;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -28,10 +29,7 @@ fn a_direct_write_without_space_is_written_later_at_its_place() {
     for count in 1..30 {
         let fixture = failing_after(count, u64::MAX, ENOSPC);
         let refused = fixture.insert("waits", "value");
-        assert!(matches!(
-            refused,
-            Err(StorageError::DiskFull { is_visible: true })
-        ));
+        assert_matches!(refused, Err(StorageError::DiskFull { is_visible: true }));
         fixture.faults.clear();
         fixture.stage.pass(Duration::from_millis(200));
         fixture.insert("later", "value").unwrap();
@@ -47,7 +45,7 @@ fn a_failed_direct_write_poisons_the_log() {
         let fixture = failing_after(count, 1, EIO);
         for key in ["fails", "later"] {
             let refused = fixture.insert(key, "value");
-            assert!(matches!(refused, Err(StorageError::Poisoned(_))));
+            assert_matches!(refused, Err(StorageError::Poisoned(_)));
         }
         assert_eq!(count_after_kill(&fixture), usize::from(count));
     }

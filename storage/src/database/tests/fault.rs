@@ -1,6 +1,7 @@
 //! Every operation of a workload fails in turn: nothing panics, every callback runs exactly once,
 //! and what was reported durable is there after the next open.
 
+use std::assert_matches;
 use std::io;
 use std::sync::Mutex;
 
@@ -213,7 +214,7 @@ fn check_poison(errno: i32) {
     stage.run();
     assert_eq!(outcomes.counts(), (0, 2));
     let refused = log.append(vec![entry(2, "late")], outcomes.callback());
-    assert!(matches!(refused, Err(StorageError::Poisoned(_))));
+    assert_matches!(refused, Err(StorageError::Poisoned(_)));
     assert_eq!(outcomes.counts(), (0, 3));
     assert_eq!(
         log.last(),
@@ -222,7 +223,7 @@ fn check_poison(errno: i32) {
     );
     let truncated = log.truncate_suffix(LogIndex::new(0));
     for refused in [truncated, log.put_committed(position(0))] {
-        assert!(matches!(refused, Err(StorageError::Poisoned(_))));
+        assert_matches!(refused, Err(StorageError::Poisoned(_)));
     }
     assert!(database.metrics().poisoned);
 }
@@ -281,10 +282,7 @@ fn a_vote_that_hard_state_does_not_take_is_not_durable() {
         stage.run();
         assert_eq!(outcomes.counts(), (0, 2));
         assert!(database.metrics().poisoned);
-        assert!(matches!(
-            database.raise_boot(),
-            Err(StorageError::Poisoned(_))
-        ));
+        assert_matches!(database.raise_boot(), Err(StorageError::Poisoned(_)));
     }
 }
 

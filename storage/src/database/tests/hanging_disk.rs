@@ -1,5 +1,6 @@
 //! Reads of data in memory succeed while the disk hangs.
 
+use std::assert_matches;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -311,9 +312,6 @@ fn a_close_ends_the_merge_of_a_load() {
         std::hint::spin_loop();
     }
     drop(hanging.release);
-    assert!(matches!(
-        outcome.recv_timeout(TIMEOUT),
-        Ok(Err(StorageError::Closed))
-    ));
+    assert_matches!(outcome.recv_timeout(TIMEOUT), Ok(Err(StorageError::Closed)));
     assert_eq!(tree.len().unwrap(), 1);
 }

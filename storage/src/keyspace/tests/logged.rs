@@ -1,5 +1,6 @@
 //! Logged keyspaces: recovery, and the errors that writers get.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -112,10 +113,7 @@ fn a_keyspace_is_logged_or_not_for_ever() {
     batch.put(&logged, "key", "");
     batch.put(&own, "key", "");
     let refused = site.database.write(batch, WriteOptions::default());
-    assert!(matches!(
-        refused,
-        Err(StorageError::WrongKind { is_logged: false })
-    ));
+    assert_matches!(refused, Err(StorageError::WrongKind { is_logged: false }));
     assert_eq!(value(&logged, "key"), None);
     site.database.close().unwrap();
     let site = Site::on(site.disk);
@@ -265,7 +263,7 @@ fn a_no_stall_write_is_refused_during_a_stall() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(refused, StorageError::Stalled));
+    assert_matches!(refused, StorageError::Stalled);
     assert!(written > 10, "{written} memtables of 8 KiB had room");
     assert_eq!(site.database.metrics().stalls, 1);
     site.run();
@@ -280,15 +278,9 @@ fn a_full_disk_refuses_writes_until_there_is_space() {
     users.write(one("before", "")).unwrap();
     site.faults.fail_always(FaultOperation::Write, "*", ENOSPC);
     let caught = users.write(one("caught", "")).unwrap_err();
-    assert!(matches!(
-        caught,
-        StorageError::DiskFull { is_visible: true }
-    ));
+    assert_matches!(caught, StorageError::DiskFull { is_visible: true });
     let refused = users.write(one("refused", "")).unwrap_err();
-    assert!(matches!(
-        refused,
-        StorageError::DiskFull { is_visible: false }
-    ));
+    assert_matches!(refused, StorageError::DiskFull { is_visible: false });
     assert!(value(&users, "caught").is_some() && value(&users, "refused").is_none());
     site.faults.clear();
     site.stage.pass(Duration::from_millis(100));
@@ -309,7 +301,7 @@ fn a_failed_sync_ends_writing_and_reads_go_on() {
         .add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
     for key in ["caught", "later"] {
         let refused = users.write_with(one(key, ""), ALWAYS);
-        assert!(matches!(refused, Err(StorageError::Poisoned(_))), "{key}");
+        assert_matches!(refused, Err(StorageError::Poisoned(_)), "{key}");
     }
     assert_eq!(value(&users, "key"), Some("value".into()));
 }
@@ -353,10 +345,7 @@ fn a_closed_database_takes_no_writes() {
     let users = site.keyspace("users");
     users.write(one("key", "")).unwrap();
     site.database.close().unwrap();
-    assert!(matches!(
-        users.write(one("late", "")),
-        Err(StorageError::Closed)
-    ));
+    assert_matches!(users.write(one("late", "")), Err(StorageError::Closed));
     assert_eq!(value(&users, "late"), None);
 }
 

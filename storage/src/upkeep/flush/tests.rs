@@ -8,6 +8,7 @@ mod ranges;
 mod stalls;
 mod threads;
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -230,10 +231,7 @@ fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
     assert_eq!(view.get_cached(b"b"), Cached::NeedsDisk);
     for direction in [Direction::Forward, Direction::Reverse] {
         let mut entries = view.scan_all(direction);
-        assert!(matches!(
-            entries.next(),
-            Some(Err(StorageError::Corruption(_)))
-        ));
+        assert_matches!(entries.next(), Some(Err(StorageError::Corruption(_))));
         assert!(entries.next().is_none(), "an error ends the scan");
     }
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -39,7 +40,7 @@ fn a_load_is_newer_than_what_was_written_before_and_older_than_what_comes_after(
         ingest.add(&key.to_be_bytes(), b"loaded").unwrap();
     }
     let refused = ingest.add(&7_u32.to_be_bytes(), b"again");
-    assert!(matches!(refused, Err(StorageError::NotAscending)));
+    assert_matches!(refused, Err(StorageError::NotAscending));
     put(&keyspace, 6, "before");
     ingest.finish().unwrap();
     put(&keyspace, 7, "after");
@@ -73,7 +74,7 @@ fn a_value_that_no_table_takes_is_refused_and_the_load_goes_on() {
     let mut ingest = database.ingest(&keyspace).unwrap();
     // The zeroed pages are never touched, so they use no memory.
     let refused = ingest.add(b"key", &vec![0; BATCH_BYTES_MAX + 1]);
-    assert!(matches!(refused, Err(StorageError::BatchTooLarge { .. })));
+    assert_matches!(refused, Err(StorageError::BatchTooLarge { .. }));
     ingest.add(b"key", b"value").unwrap();
     ingest.finish().unwrap();
     assert_eq!(keyspace.view().get(b"key").unwrap(), Some("value".into()));
@@ -109,10 +110,10 @@ fn a_transaction_notices_a_load() {
     ingest.finish().unwrap();
     transaction.insert(&keyspace, key, "after").unwrap();
     let refused = transaction.commit(WriteOptions::default());
-    assert!(matches!(refused, Err(StorageError::Conflict)));
+    assert_matches!(refused, Err(StorageError::Conflict));
     let other = open(&MemFs::new());
     let refused = other.ingest(&keyspace);
-    assert!(matches!(refused, Err(StorageError::ForeignKeyspace)));
+    assert_matches!(refused, Err(StorageError::ForeignKeyspace));
 }
 
 #[test]
@@ -158,10 +159,10 @@ fn a_load_that_has_lost_entries_stays_aborted() {
     let mut keys = 0..100_000_u32;
     let add = |ingest: &mut Ingest, key: u32| ingest.add(&key.to_be_bytes(), &[7; 100]);
     let refused = keys.find_map(|key| add(&mut ingest, key).err());
-    assert!(matches!(refused, Some(StorageError::Io(_))), "{refused:?}");
+    assert_matches!(refused, Some(StorageError::Io(_)));
     let again = add(&mut ingest, 200_000);
-    assert!(matches!(again, Err(StorageError::Io(_))), "{again:?}");
-    assert!(matches!(ingest.finish(), Err(StorageError::Io(_))));
+    assert_matches!(again, Err(StorageError::Io(_)));
+    assert_matches!(ingest.finish(), Err(StorageError::Io(_)));
     assert_eq!(value(&keyspace, 0), None);
 }
 
@@ -211,7 +212,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     }
     let mut ingest = database.ingest(&keyspace).unwrap();
     let strange = ingest.add_table(&copy.join("CURRENT"));
-    assert!(matches!(strange, Err(StorageError::Io(_))), "{strange:?}");
+    assert_matches!(strange, Err(StorageError::Io(_)));
     let names = disk.list(copy).unwrap();
     let tables: Vec<_> = names
         .iter()
@@ -222,10 +223,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     };
     ingest.add_table(&copy.join(table)).unwrap();
     let again = ingest.add_table(&copy.join(table));
-    assert!(
-        matches!(again, Err(StorageError::NotAscending)),
-        "{again:?}"
-    );
+    assert_matches!(again, Err(StorageError::NotAscending));
     ingest.finish().unwrap();
     let values = [1, 450, 100, 250].map(|key| value(&keyspace, key).unwrap());
     assert_eq!(values, ["before", "before", "value", "short"]);

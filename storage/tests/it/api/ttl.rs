@@ -1,5 +1,6 @@
 //! TTLs under a manual clock.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use kelp_storage::{Error, IndexedBatch, Result, WriteBatch};
@@ -72,10 +73,7 @@ fn an_unlogged_keyspace_refuses_a_ttl() -> Result<()> {
     batch.insert_with_ttl("key", "", MINUTE);
     let single = state.insert_with_ttl("key", "", MINUTE);
     for refused in [single, state.write(batch).map(drop), state.sync()] {
-        assert!(matches!(
-            refused,
-            Err(Error::WrongKind { is_logged: false })
-        ));
+        assert_matches!(refused, Err(Error::WrongKind { is_logged: false }));
     }
     assert!(state.is_empty()?);
     Ok(())

@@ -1,5 +1,7 @@
 //! What Redis 8.10, Redis 8.12, Valkey 9.2 and the forks have added to the format.
 
+use std::assert_matches;
+
 use super::*;
 use crate::MIGRATION_FEATURES;
 
@@ -84,10 +86,7 @@ fn every_cut_and_every_changed_byte_is_detected() {
     let mut random = Random::new(4);
     for bytes in [REDIS, VALKEY] {
         for at in 0..bytes.len() {
-            assert!(
-                matches!(outcomes(&bytes[..at]), Err(RdbError::Truncated)),
-                "{at}"
-            );
+            assert_matches!(outcomes(&bytes[..at]), Err(RdbError::Truncated), "{at}");
             let mut file = bytes.to_vec();
             file[at] ^= 1 << random.below(8);
             assert!(outcomes(&file).is_err(), "{at}");
@@ -140,7 +139,7 @@ fn a_checksum_of_zero_is_not_checked_from_that_version_on() {
     );
     assert_eq!(restore(&mut server, payload.clone()), Reply::ok());
     server.features = MIGRATION_FEATURES - 1;
-    assert!(matches!(restore(&mut server, payload), Reply::Error(_)));
+    assert_matches!(restore(&mut server, payload), Reply::Error(_));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Transfers that are interrupted, corrupted or wrongly described.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Mutex;
@@ -250,10 +251,7 @@ async fn a_replica_that_cannot_read_the_snapshot_of_the_leader_ends_with_the_rea
     });
     cluster.restart(victim).await;
     let reason = cluster.raft(victim).stopped().await;
-    assert!(
-        matches!(&reason, StopReason::Features(unknown) if unknown.used > KNOWN_FEATURES.newest),
-        "{reason:?}"
-    );
+    assert_matches!(&reason, StopReason::Features(unknown) if unknown.used > KNOWN_FEATURES.newest);
     let status = cluster.status(victim).snapshots;
     assert_eq!((status.received_bytes, status.installed), (0, 0));
 }

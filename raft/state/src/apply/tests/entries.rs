@@ -1,5 +1,7 @@
 //! Per-entry bookkeeping and invalid payloads.
 
+use std::assert_matches;
+
 use super::*;
 
 fn apply_error(replica: &Replica, index: u64, payload: &Bytes) -> ApplyError {
@@ -80,14 +82,11 @@ fn entry_that_is_not_the_next_one_is_refused() {
     let mut replica = Replica::new();
     let payload = entry(1, vec![]);
     let error = apply_error(&replica, 1, &payload);
-    assert!(matches!(error, ApplyError::OutOfOrder { .. }), "{error}");
+    assert_matches!(error, ApplyError::OutOfOrder { .. });
     replica.apply(&payload);
     for index in [0, 2] {
         let error = apply_error(&replica, index, &payload);
-        assert!(
-            matches!(error, ApplyError::OutOfOrder { .. }),
-            "{index}: {error}"
-        );
+        assert_matches!(error, ApplyError::OutOfOrder { .. }, "{index}: {error}");
     }
 }
 
@@ -104,10 +103,7 @@ fn payload_that_is_corrupt_or_newer_is_refused() {
     ];
     for payload in payloads {
         let error = apply_error(&replica, 0, &Bytes::copy_from_slice(payload));
-        assert!(
-            matches!(error, ApplyError::Payload { .. }),
-            "{payload:?}: {error}"
-        );
+        assert_matches!(error, ApplyError::Payload { .. }, "{payload:?}: {error}");
     }
 }
 
@@ -121,10 +117,7 @@ fn index_without_revisions_is_refused() {
     replica.applier.applied = Some(first);
     replica.apply(&entry(1, vec![]));
     let error = apply_error(&replica, 1 << 48, &entry(1, vec![]));
-    assert!(
-        matches!(error, ApplyError::RevisionsExhausted { .. }),
-        "{error}"
-    );
+    assert_matches!(error, ApplyError::RevisionsExhausted { .. });
 }
 
 /// A client that scans such a view and watches from its revision must see the rest of the entry.

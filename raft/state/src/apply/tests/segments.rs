@@ -1,5 +1,7 @@
 //! Strings in segments under the opcodes, in views and for watchers.
 
+use std::assert_matches;
+
 use kelp_redis::layout::ELEMENT;
 use kelp_redis::{Kind, Rules};
 use xxhash_rust::xxh3::xxh3_64;
@@ -139,16 +141,13 @@ fn only_readers_of_the_whole_value_refuse_a_string_over_the_limit() {
 
     let view = replica.view();
     let error = view.get(0, b"huge").unwrap_err();
-    assert!(matches!(error, StateError::TooLarge { bytes, .. } if bytes == 1 << 29));
+    assert_matches!(error, StateError::TooLarge { bytes, .. } if bytes == 1 << 29);
     assert!(view.head(0, b"huge").unwrap().is_some());
     assert!(view.redis(0).unwrap().head(0, b"huge").unwrap().is_some());
     assert_eq!(view.get_cached(0, b"k").unwrap(), CachedRecord::NeedsDisk);
     assert_eq!(view.count(ScanRange::all(0), 9).unwrap(), 2);
     let mut scan = view.scan(ScanRange::all(0));
-    assert!(matches!(
-        scan.next(),
-        Some(Err(StateError::TooLarge { .. }))
-    ));
+    assert_matches!(scan.next(), Some(Err(StateError::TooLarge { .. })));
     let mut steps = view.scan(ScanRange::all(0)).with_collections().steps(9);
     for expected in [(Bytes::new(), true), (large_and("x"), false)] {
         let Some(Ok(crate::ScanStep::Record(_, record))) = steps.next() else {

@@ -1,5 +1,7 @@
 //! How stores reuse disk space and give it back.
 
+use std::assert_matches;
+
 use super::*;
 use crate::crash_driver::Crashes;
 use crate::disk::vfs::VfsFile;
@@ -81,10 +83,7 @@ fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
         fixture
             .faults
             .fail_after(FaultOperation::Write, "*.store", 1, ENOSPC);
-        assert!(matches!(
-            fixture.compact(),
-            Err(StorageError::DiskFull { .. })
-        ));
+        assert_matches!(fixture.compact(), Err(StorageError::DiskFull { .. }));
         assert_eq!(fixture.stores(), before);
         fixture.compact().unwrap();
         let after = fixture.stores();
@@ -110,7 +109,7 @@ fn clear_and_drop_remove_the_store() {
         fixture.stage.idle();
         assert_eq!(fixture.stores(), []);
         let walked = fixture.keyspace.walk().next();
-        assert!(matches!(walked, Some(Err(StorageError::KeyspaceDropped))));
+        assert_matches!(walked, Some(Err(StorageError::KeyspaceDropped)));
     }
 }
 
@@ -193,7 +192,7 @@ fn a_tree_is_not_backed_up_between_the_parts_of_a_flush_also_after_a_kill() {
     let reopened = Modelled::on(fixture.disk.kill_clone(), KeyspaceKind::Tree, options());
     for fixture in [fixture, reopened] {
         let refused = fixture.pin().try_description();
-        assert!(matches!(refused, Err(StorageError::Stalled)));
+        assert_matches!(refused, Err(StorageError::Stalled));
         fixture.flush();
         fixture.pin().try_description().unwrap();
     }
@@ -226,7 +225,7 @@ fn a_requested_rewrite_ends_when_the_log_has_failed() {
     fixture.flush();
     fixture.put(0..1, 1);
     flush_with_fault(&fixture, FaultOperation::Sync, "*.wal", EIO);
-    assert!(matches!(fixture.compact(), Err(StorageError::Poisoned(_))));
+    assert_matches!(fixture.compact(), Err(StorageError::Poisoned(_)));
 }
 
 #[test]
@@ -282,7 +281,7 @@ fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
         let other = fill_disk(&fixture.disk, 2_300 << 10);
         fixture.stage.idle();
         let outcome = outcome.try_recv().unwrap();
-        assert!(matches!(outcome, Err(StorageError::DiskFull { .. })));
+        assert_matches!(outcome, Err(StorageError::DiskFull { .. }));
         assert_eq!(fixture.stores(), before);
         other.set_len(0).unwrap();
         fixture.compact().unwrap();

@@ -1,5 +1,6 @@
 //! Installing a snapshot in place of a keyspace's contents.
 
+use std::assert_matches;
 use std::sync::Mutex;
 
 use super::*;
@@ -136,10 +137,7 @@ fn an_install_that_waits_is_answered_when_the_database_is_closed() {
         let reopened = Fixture::on(fixture.disk.clone());
         assert_eq!(all(&reopened).is_empty(), !installed);
         let late = install(&fixture, late);
-        assert!(matches!(
-            late.lock().unwrap().as_slice(),
-            [Err(StorageError::Closed)]
-        ));
+        assert_matches!(late.lock().unwrap().as_slice(), [Err(StorageError::Closed)]);
     }
 }
 
@@ -239,13 +237,13 @@ fn no_crash_brings_back_an_install_that_failed() {
         fixture.faults.fail_times(operation, "MANIFEST-*", count, 5);
         let outcomes = install(&fixture, staged);
         fixture.run();
-        assert!(matches!(outcomes.lock().unwrap().as_slice(), [Err(_)]));
+        assert_matches!(outcomes.lock().unwrap().as_slice(), [Err(_)]);
         let batch = WriteBatch::of_put("after", "value");
         let written = fixture.write(batch);
         // If the state after a crash is unknown, no more writes are acknowledged.
         assert_eq!(written.is_err(), is_over, "{written:?}");
         if is_over {
-            assert!(matches!(written, Err(StorageError::Poisoned(_))));
+            assert_matches!(written, Err(StorageError::Poisoned(_)));
             continue;
         }
         fixture.run();
