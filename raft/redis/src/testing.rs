@@ -51,6 +51,15 @@ impl Server {
         }
     }
 
+    /// A new server at a feature version.
+    pub(crate) fn at(features: u32) -> Self {
+        Self::new().with_features(features)
+    }
+
+    pub(crate) fn with_features(self, features: u32) -> Self {
+        Self { features, ..self }
+    }
+
     /// A server that stores a collection of more than `count` elements in rows.
     pub(crate) fn with_inline_count_max(count: usize) -> Self {
         let mut server = Self::new();
@@ -60,10 +69,7 @@ impl Server {
 
     /// A server that writes a row for each element, as it does below the feature version of pages.
     pub(crate) fn without_pages() -> Self {
-        Self {
-            features: last_without(Rules::has_pages),
-            ..Self::new()
-        }
+        Self::at(last_without(Rules::has_pages))
     }
 
     /// A new server after `fill`.

@@ -96,8 +96,7 @@ fn replies_and_notifications_equal_those_for_whole_strings() {
         first_with(Rules::has_segments),
     ]
     .map(|features| {
-        let mut server = Server::new();
-        server.features = features;
+        let mut server = Server::at(features);
         server.notify(b"KEAn");
         server
     });
@@ -330,8 +329,7 @@ fn a_string_over_8_kib_goes_into_segments_from_version_19() {
         for (features, length, is_split) in
             [(19, 8_192, false), (19, 8_193, true), (18, 65_536, false)]
         {
-            let mut server = Server::new();
-            server.features = features;
+            let mut server = Server::at(features);
             server.call_with("setex k 100", vec![b'x'; length]);
             server.run(line);
             assert_eq!(check_rows(&server, "k"), is_split, "{line} {length}");
@@ -357,8 +355,7 @@ fn a_hyperloglog_whose_deadline_is_renewed_stays_in_segments() {
 #[test]
 fn reclaiming_a_few_segments_leaves_no_range_tombstone_from_version_19() {
     for (features, length, write_count) in [(18, 70_000, 1), (19, 70_000, 18), (19, 300_000, 1)] {
-        let mut server = Server::new();
-        server.features = features;
+        let mut server = Server::at(features);
         server.call_with("setrange k 0", vec![b'x'; length]);
         let prefix = segments_of(&server, 0, "k").unwrap().prefix(0, b"k");
         server.store.rows.remove(&record_key(0, b"k"));

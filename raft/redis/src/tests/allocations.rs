@@ -6,8 +6,7 @@ use crate::testing::{Server, last_without, split};
 use crate::{Context, Overlay, Reply, Request, Rules};
 
 fn server() -> Server {
-    let mut server = Server::new();
-    server.features = last_without(Rules::has_pages);
+    let mut server = Server::at(last_without(Rules::has_pages));
     for line in ["set s# v", "hset h f# v", "rpush l #", "xadd x * f #"] {
         server.run_each(line, 0..200);
     }

@@ -109,10 +109,8 @@ fn for_each_example(
 ) {
     let rounds: u64 = std::env::var("KELP_REDIS_ROUNDS").map_or(1, |text| text.parse().unwrap());
     let (mut generator, mut failures) = (Generator::new(rounds), BTreeMap::new());
-    let unconverted = Server {
-        features: first_with(Rules::has_pages),
-        ..super::fixture_in(Server::without_pages(), 2)
-    };
+    let unconverted =
+        super::fixture_in(Server::without_pages(), 2).with_features(first_with(Rules::has_pages));
     for fixture in [fixture(2), fixture(128), unconverted] {
         for index in
             (0..generator.examples.len()).flat_map(|index| (0..rounds * count).map(move |_| index))

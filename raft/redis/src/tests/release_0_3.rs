@@ -9,10 +9,7 @@ use crate::testing::{Random, Server, assert_as_recorded, first_with, split};
 use crate::{Reply, Request, Rules, reply_if_in_effect};
 
 fn before_0_3() -> Server {
-    Server {
-        features: 8,
-        ..fixture(128)
-    }
+    fixture(128).with_features(8)
 }
 
 #[test]

@@ -15,8 +15,7 @@ fn servers() -> [Server; 2] {
         first_with(Rules::has_large_values),
     ]
     .map(|features| {
-        let mut server = Server::new();
-        server.features = features;
+        let mut server = Server::at(features);
         server.call_with("rpush l", vec![b'x'; MIB]);
         server
     })

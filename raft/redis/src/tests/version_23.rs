@@ -32,10 +32,7 @@ fn normalize(_: &str, reply: &mut Reply) {
 fn each_example_needs_the_version_and_fails_below_it() {
     for line in EXAMPLES_23.lines() {
         assert_eq!(needed_features(line), MIGRATION_FEATURES, "{line}");
-        let mut server = Server {
-            features: EXACT_FEATURES,
-            ..fixture(128)
-        };
+        let mut server = fixture(128).with_features(EXACT_FEATURES);
         server.check_start(line, "-ERR");
         assert_eq!(server.cost.1, 0, "{line}");
     }
@@ -73,10 +70,7 @@ fn below_the_version_no_check_sees_the_keys_of_a_new_command() {
     for rule in ["+@all", "~a"] {
         rights.apply(rule.as_bytes()).unwrap();
     }
-    let mut server = Server {
-        features: EXACT_FEATURES,
-        ..Server::new()
-    };
+    let mut server = Server::at(EXACT_FEATURES);
     for (line, error) in [
         ("increx b", "unknown command 'increx'"),
         ("kelp.once id increx b", "unknown command 'increx'"),
@@ -346,10 +340,7 @@ fn scripts_and_functions_may_call_the_api_server() {
 
 #[test]
 fn a_checkpoint_serves_only_the_version_that_made_it() {
-    let mut server = Server {
-        features: EXACT_FEATURES,
-        ..Server::new()
-    };
+    let mut server = Server::at(EXACT_FEATURES);
     let library = "#!lua name=l\nfor i = 1, 300 do end
         redis.register_function('f', function() return redis.SERVER_NAME end)";
     server.call_with("function load", library);

@@ -116,8 +116,7 @@ fn new_encodings_are_restored_from_their_feature_version_on() {
     let too_new = Reply::Error("ERR DUMP payload version or checksum are wrong".into());
     for version in [14, 15, 17, 79, 80, 81, u16::MAX] {
         for features in [MIGRATION_FEATURES - 1, MIGRATION_FEATURES] {
-            let mut server = Server::new();
-            server.features = features;
+            let mut server = Server::at(features);
             let is_read = features == MIGRATION_FEATURES || [14, 80].contains(&version);
             let expected = if is_read {
                 Reply::ok()

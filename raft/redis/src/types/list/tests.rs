@@ -82,13 +82,7 @@ fn replies_equal_those_of_redis() {
 
 #[test]
 fn long_list_with_holes_agrees_with_a_vector() {
-    agrees_with_a_vector(
-        Server {
-            features: last_without(Rules::has_list_pages),
-            ..Server::new()
-        },
-        300,
-    );
+    agrees_with_a_vector(Server::at(last_without(Rules::has_list_pages)), 300);
 }
 
 #[test]

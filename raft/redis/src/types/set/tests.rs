@@ -140,11 +140,9 @@ fn a_set_above_the_limit_of_hashes_draws_from_pages_within_the_work_of_rows() {
         first_with(Rules::has_large_set_trees),
     ]
     .map(|features| {
-        Server {
-            features,
-            ..Server::with_inline_count_max(1)
-        }
-        .fill("sadd s", "#", 1_000)
+        Server::with_inline_count_max(1)
+            .with_features(features)
+            .fill("sadd s", "#", 1_000)
     });
     assert!(has_tree(&mut pages) && !has_tree(&mut rows));
     let names = crate::testing::numbered("x#", 0..100).join(" ");
@@ -210,10 +208,9 @@ fn large_sets_are_combined_page_by_page_with_the_same_results() {
         .fill("sadd t", "#0 #5", 1_000)
         .fill("sadd u", "#1", 200);
     new.run(&format!("sadd t {long}"));
-    let mut old = Server {
-        features: last_without(Rules::combines_sets_by_leaves),
-        ..new.clone()
-    };
+    let mut old = new
+        .clone()
+        .with_features(last_without(Rules::combines_sets_by_leaves));
     for line in [
         "sunionstore r s t u",
         "sinterstore r s t",

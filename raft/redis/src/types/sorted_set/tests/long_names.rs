@@ -13,10 +13,7 @@ fn long(line: &str) -> String {
 
 /// The set `tied`, as an earlier feature version has stored it.
 fn server_with_tie(features: u32) -> Server {
-    let mut server = Server {
-        features,
-        ..Server::new()
-    };
+    let mut server = Server::at(features);
     server.check(&long("zadd tied 0 @a 0 @b 0 @c 0 z"), ":4");
     server.features = EXACT_FEATURES;
     server
@@ -91,10 +88,7 @@ fn long_bounds_compare_all_their_bytes() {
 
 /// The members `@a` to `@h` with the score 1, between `first` and `last`, and `more` after these.
 fn server_with_long_tie(features: u32, more: usize) -> Server {
-    let mut server = Server {
-        features,
-        ..Server::new()
-    };
+    let mut server = Server::at(features);
     let add = "zadd k 0 first 1 @a 1 @b 1 @c 1 @d 1 @e 1 @f 1 @g 1 @h 2 last";
     server.check(&long(add), ":10");
     let members: Vec<_> = (0..more).map(|at| format!("3 m{at}")).collect();

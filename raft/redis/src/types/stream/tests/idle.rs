@@ -119,13 +119,7 @@ fn below_its_feature_version_it_is_a_syntax_error_whatever_its_keys() {
                 (last_without(Rules::claims_idle_entries), "syntax error"),
                 (first_with(Rules::claims_idle_entries), refusal),
             ] {
-                let (mut server, slots) = (
-                    Server {
-                        features,
-                        ..Server::new()
-                    },
-                    SlotCheck::new(true),
-                );
+                let (mut server, slots) = (Server::at(features), SlotCheck::new(true));
                 let request = Request::command(split(line), server.version);
                 let outcome = server.with(|context| {
                     context
