@@ -61,6 +61,14 @@ impl Modelled {
         Self::on(MemFs::new(), kind, options())
     }
 
+    /// With the keys below `count` in its store, as of round 0.
+    fn flushed(kind: KeyspaceKind, count: u32) -> Self {
+        let mut fixture = Self::new(kind);
+        fixture.put(0..count, 0);
+        fixture.flush();
+        fixture
+    }
+
     fn on(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
         Self {
             fixture: Site::with(disk, options).with_keyspace("data", kind.into()),
@@ -242,9 +250,7 @@ fn a_hash_keyspace_refuses_what_needs_an_order() {
 #[test]
 fn a_snapshot_of_another_kind_is_refused() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..10, 0);
-        fixture.flush();
+        let fixture = Modelled::flushed(kind, 10);
         let (database, keyspace) = (&fixture.database, &fixture.keyspace);
         let lsm = database.keyspace("lsm").unwrap();
         let is_refused = |error| matches!(error, Some(StorageError::Unsupported { .. }));
@@ -332,9 +338,7 @@ fn an_unlogged_store_recovers_what_was_flushed() {
 #[test]
 fn a_read_only_open_reads_stores_and_the_log() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..300, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 300);
         fixture.change(100..200, |_| None);
         fixture.put(250..350, 1);
         fixture.database.close().unwrap();
@@ -346,9 +350,7 @@ fn a_read_only_open_reads_stores_and_the_log() {
 #[test]
 fn a_reader_beside_the_writer_follows_and_never_reads_reused_space() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..300, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 300);
         let reader = ReadOnlyDatabase::follow_with(directory(), &uncached(), &fixture.stage.seams);
         let mut reader = reader.unwrap();
         let (old, old_rows) = (reader.view("data").unwrap(), fixture.expected.clone());

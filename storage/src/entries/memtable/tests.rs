@@ -179,8 +179,7 @@ fn a_cursor_stops_at_tombstones() {
 fn a_cursor_leaps_over_any_number_of_versions() {
     let memtable = Arc::new(memtable(0));
     for version in 1..=1_000_u64 {
-        let mut batch = WriteBatch::new();
-        batch.put("hot", version.to_be_bytes().to_vec());
+        let batch = WriteBatch::of_put("hot", version.to_be_bytes().to_vec());
         write(&memtable, &batch);
     }
     let mut batch = WriteBatch::new();

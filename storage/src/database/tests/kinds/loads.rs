@@ -2,14 +2,6 @@
 
 use super::*;
 
-/// A keyspace with the keys below `count`, all flushed.
-fn holding(kind: KeyspaceKind, count: u32) -> Modelled {
-    let mut fixture = Modelled::new(kind);
-    fixture.put(0..count, 0);
-    fixture.flush();
-    fixture
-}
-
 fn rows() -> Rows {
     (50..400)
         .map(|number| (key(number), "loaded".into()))
@@ -31,10 +23,10 @@ fn load(fixture: &Modelled) -> Result<(), StorageError> {
 #[test]
 fn a_load_is_atomic_with_a_fault_at_each_operation_and_a_crash_at_each_sync() {
     for (kind, count) in KINDS.into_iter().flat_map(|own| [(own, 0), (own, 100)]) {
-        let mut after = holding(kind, count).expected;
+        let mut after = Modelled::flushed(kind, count).expected;
         after.extend(rows());
         check_atomic(
-            || holding(kind, count),
+            || Modelled::flushed(kind, count),
             &after,
             |fixture| load(fixture).is_ok(),
         );
@@ -82,7 +74,7 @@ fn a_load_replaces_unflushed_writes_and_cached_rows_but_no_view() {
 #[test]
 fn a_rewrite_does_not_undo_a_load() {
     for kind in KINDS {
-        let mut fixture = holding(kind, 100);
+        let mut fixture = Modelled::flushed(kind, 100);
         let outcome = fixture.begin_rewrite();
         load(&fixture).unwrap();
         fixture.expected.extend(rows());
@@ -98,7 +90,7 @@ fn a_table_is_loaded_with_what_it_deletes() {
         .into_iter()
         .flat_map(|own| [(own, false), (own, true)])
     {
-        let mut fixture = holding(kind, 100);
+        let mut fixture = Modelled::flushed(kind, 100);
         let source = fixture.database.keyspace("source").unwrap();
         // Only deletes that may hide something are flushed.
         source.put_one(key(0), "old");

@@ -30,9 +30,7 @@ fn outrun(fixture: &mut Modelled, number_of: impl Fn(u32) -> u32) -> (usize, usi
         while fixture.has_room() && (is_flushing || fixture.frozen_memtables() == 0) {
             count += 1;
             let (key, value) = (key(number_of(count)), Bytes::from(format!("{count:100}")));
-            let mut batch = WriteBatch::new();
-            batch.put(key.clone(), value.clone());
-            fixture.write(batch).unwrap();
+            fixture.put_one(key.clone(), value.clone());
             fixture.expected.insert(key, value);
         }
         let frozen = fixture.frozen_memtables();

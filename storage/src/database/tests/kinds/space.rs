@@ -9,9 +9,7 @@ use crate::disk::vfs::VfsFile;
 #[test]
 fn overwrites_reuse_space_and_leave_an_old_view_whole() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..500, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 500);
         let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
         let first_bytes = fixture.store_bytes();
         for round in 1..12 {
@@ -29,9 +27,7 @@ fn overwrites_reuse_space_and_leave_an_old_view_whole() {
 #[test]
 fn large_deletes_give_disk_space_back_when_no_view_needs_it() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..5_000, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 5_000);
         let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
         let full_bytes = fixture.store_bytes();
         fixture.change((0..5_000).filter(|number| number % 20 != 0), |_| None);
@@ -95,9 +91,7 @@ fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
 #[test]
 fn clear_and_drop_remove_the_store() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..300, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 300);
         fixture.keyspace.clear().unwrap();
         fixture.stage.idle();
         assert_eq!(fixture.stores(), []);
@@ -149,9 +143,7 @@ fn check_crashes(fixture: &Modelled, work: impl FnOnce()) -> usize {
 #[test]
 fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find_it() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..100, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 100);
         fixture.put(0..100, 1);
         flush_with_fault(&fixture, FaultOperation::Sync, "MANIFEST-*", EIO);
         assert_eq!(fixture.metrics().flush_failures, 1);
@@ -201,9 +193,7 @@ fn a_tree_is_not_backed_up_between_the_parts_of_a_flush_also_after_a_kill() {
 #[test]
 fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
     for kind in KINDS {
-        let mut fixture = Modelled::new(kind);
-        fixture.put(0..100, 0);
-        fixture.flush();
+        let mut fixture = Modelled::flushed(kind, 100);
         let before = fixture.stores();
         fixture.put(100..1_000, 0);
         flush_with_fault(&fixture, FaultOperation::Sync, "*.store", EIO);
@@ -220,9 +210,7 @@ fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
 
 #[test]
 fn a_requested_rewrite_ends_when_the_log_has_failed() {
-    let mut fixture = Modelled::new(KeyspaceKind::Tree);
-    fixture.put(0..100, 0);
-    fixture.flush();
+    let mut fixture = Modelled::flushed(KeyspaceKind::Tree, 100);
     fixture.put(0..1, 1);
     flush_with_fault(&fixture, FaultOperation::Sync, "*.wal", EIO);
     assert_matches!(fixture.compact(), Err(StorageError::Poisoned(_)));

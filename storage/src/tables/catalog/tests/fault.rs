@@ -17,10 +17,8 @@ fn faulty() -> (Fixture, FaultFs) {
 
 /// Rules that fail an append to the manifest in every way.
 fn append_faults() -> Vec<FaultRule> {
-    let manifest = |operation, fault| FaultRule {
-        name: Some("MANIFEST-*".to_owned()),
-        ..FaultRule::once(Some(operation), 0, fault)
-    };
+    let manifest =
+        |operation, fault| FaultRule::once(Some(operation), 0, fault).for_files("MANIFEST-*");
     let short = |bytes| Fault::ShortWrite {
         bytes,
         errno: ENOSPC,
