@@ -2,6 +2,7 @@
 //!
 //! `KELP_REDIS_ROUNDS=N` runs N times as many cases.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -108,10 +109,8 @@ fn for_each_example(
 ) {
     let rounds: u64 = std::env::var("KELP_REDIS_ROUNDS").map_or(1, |text| text.parse().unwrap());
     let (mut generator, mut failures) = (Generator::new(rounds), BTreeMap::new());
-    let unconverted = Server {
-        features: first_with(Rules::has_pages),
-        ..super::fixture_in(Server::without_pages(), 2)
-    };
+    let unconverted =
+        super::fixture_in(Server::without_pages(), 2).with_features(first_with(Rules::has_pages));
     for fixture in [fixture(2), fixture(128), unconverted] {
         for index in
             (0..generator.examples.len()).flat_map(|index| (0..rounds * count).map(move |_| index))
@@ -228,10 +227,7 @@ fn command_that_runs_out_of_budget_at_any_point_changes_nothing() {
         let work = usize::try_from(run(environment).0.work).unwrap();
         environment.work_max = generator.random.below(work) as u64;
         let (outcome, is_unchanged) = run(environment);
-        assert!(
-            matches!(outcome.reply, Reply::Error(_)),
-            "the budget was ignored"
-        );
+        assert_matches!(outcome.reply, Reply::Error(_), "the budget was ignored");
         assert!(is_unchanged && outcome.events.is_empty());
     });
 }
@@ -293,7 +289,7 @@ fn execute_on_damage(server: &Server, command: &[Bytes]) {
     let request = Request::command(command.to_vec(), server.version);
     let mut overlay = Overlay::default();
     let result = Context::new(&server.store, &mut overlay, server.environment, 0).execute(&request);
-    assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
+    assert_matches!(result, Ok(_) | Err(crate::Error::Corrupt(_)));
 }
 
 /// The table names the keys of a command separately from its handler, which may parse differently.
