@@ -34,13 +34,6 @@ pub(super) fn is_gone(error: &[u8]) -> bool {
     codes.iter().any(|code| error.starts_with(code.as_bytes()))
 }
 
-pub(super) fn items(reply: &Reply) -> Option<&[Reply]> {
-    match reply {
-        Reply::Array(items) => Some(items),
-        _ => None,
-    }
-}
-
 const MALFORMED: ClientError = ClientError::UnexpectedReply {
     problem: "a Redis reply has the wrong form",
     executed: Executed::Yes,

@@ -111,6 +111,22 @@ impl Reply {
         }
     }
 
+    /// The items, if it is an array.
+    pub fn items(&self) -> Option<&[Self]> {
+        match self {
+            Self::Array(items) => Some(items),
+            _ => None,
+        }
+    }
+
+    /// The text, if it is a string in UTF-8.
+    pub fn as_str(&self) -> Option<&str> {
+        match self {
+            Self::Bulk(bytes) => str::from_utf8(bytes).ok(),
+            _ => None,
+        }
+    }
+
     /// About the length of the encoding.
     pub fn bytes(&self) -> usize {
         8 + match self {

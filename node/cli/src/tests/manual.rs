@@ -127,9 +127,13 @@ fn each_limit_stands_once_and_is_that_of_the_code() {
         ("Reply |", kelp_redis::REPLY_BYTES_MAX / MIB),
         ("Users", kelp_state::access::USERS_MAX),
     ];
-    let (_, tables) = LIMITS.split_once("
+    let (_, tables) = LIMITS
+        .split_once(
+            "
 ## Limits
-").unwrap();
+",
+        )
+        .unwrap();
     for (item, limit) in limits {
         let start = format!("\n| {item}");
         let (_, row) = tables.split_once(&start).unwrap();

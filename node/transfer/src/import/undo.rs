@@ -28,7 +28,7 @@ use tokio::sync::mpsc;
 use super::BATCHES_AHEAD;
 use super::pipeline::{Outcome, Pipeline, Stop};
 use super::progress::counted;
-use crate::redis_call::{call, items};
+use crate::redis_call::call;
 use records::Records;
 use sink::Copier;
 pub(crate) use tally::Action;
@@ -93,11 +93,8 @@ fn refusal(failure: Failure) -> Failure {
 /// How far the cluster's clock is ahead of this host's; 0 if the user may not ask for it.
 async fn clock_lead_ms(client: &Client) -> i64 {
     let reply = call(client, 0, &[vec![Bytes::from("TIME")]]).await.ok();
-    let number = |reply: &Reply| match reply {
-        Reply::Bulk(text) => str::from_utf8(text).ok()?.parse::<u64>().ok(),
-        _ => None,
-    };
-    let time_ms = reply.as_ref().and_then(items).and_then(|time| {
+    let number = |reply: &Reply| reply.as_str()?.parse::<u64>().ok();
+    let time_ms = reply.as_ref().and_then(Reply::items).and_then(|time| {
         let (seconds, micros) = (number(time.first()?)?, number(time.get(1)?)?);
         seconds.checked_mul(1_000)?.checked_add(micros / 1_000)
     });

@@ -47,7 +47,7 @@ impl Servers {
             status: None,
             clock: time
                 .first()
-                .and_then(text)
+                .and_then(Reply::as_str)
                 .and_then(|seconds| seconds.parse().ok()),
             takes_writes: self.write_probe(&address, LOOK_TIME).await.is_ok(),
         })
@@ -121,18 +121,9 @@ async fn call(client: &mut RedisClient, command: &[&str], time: Duration) -> Res
 
 /// The next cursor and the keys in a reply to SCAN.
 fn page(reply: &Reply) -> Option<(&str, Vec<&str>)> {
-    let Reply::Array(parts) = reply else {
+    let [cursor, Reply::Array(keys)] = reply.items()? else {
         return None;
     };
-    let [cursor, Reply::Array(keys)] = parts.as_slice() else {
-        return None;
-    };
-    Some((text(cursor)?, keys.iter().map(text).collect::<Option<_>>()?))
-}
-
-fn text(value: &Reply) -> Option<&str> {
-    match value {
-        Reply::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
-        _ => None,
-    }
+    let keys = keys.iter().map(Reply::as_str).collect::<Option<_>>()?;
+    Some((cursor.as_str()?, keys))
 }

@@ -146,26 +146,12 @@ pub(super) fn padded(id: Id) -> String {
 pub(super) fn number<T: TryFrom<i64>>(value: &Reply) -> Option<T> {
     match value {
         Reply::Integer(number) => (*number).try_into().ok(),
-        other => text(other)?.parse::<i64>().ok()?.try_into().ok(),
+        other => other.as_str()?.parse::<i64>().ok()?.try_into().ok(),
     }
 }
 
 pub(super) fn numbers(value: &Reply) -> Option<Vec<i64>> {
-    items(value)?.iter().map(number).collect()
-}
-
-pub(super) fn text(value: &Reply) -> Option<&str> {
-    match value {
-        Reply::Bulk(bytes) => std::str::from_utf8(bytes).ok(),
-        _ => None,
-    }
-}
-
-pub(super) fn items(value: &Reply) -> Option<&[Reply]> {
-    match value {
-        Reply::Array(items) => Some(items),
-        _ => None,
-    }
+    value.items()?.iter().map(number).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Recorded, decode, items, number};
+use super::call::{Recorded, decode, number};
 use super::session::{Session, command, multi};
 use super::{Shared, Traffic};
 
@@ -58,7 +58,7 @@ impl Traffic for Fresh {
             let ballast = "x".repeat(if has_ballast { bytes } else { 1 });
             let set = vec!["SET".to_owned(), "@fresh/ballast".to_owned(), ballast];
             let commands = multi([set, command("INCR @fresh/count")]);
-            let count = |reply: &Reply| number::<u64>(items(reply)?.get(1)?);
+            let count = |reply: &Reply| number::<u64>(reply.items()?.get(1)?);
             if session
                 .call(Request::Increment, &commands, count)
                 .await

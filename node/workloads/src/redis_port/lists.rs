@@ -10,7 +10,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
+use super::call::{Call, Id, Recorded, damaged, number, numbers, padded, verify_once};
 use super::cycles::{Dependency, Graph, Vertex};
 use super::session::{Session, command, multi};
 use super::{KEYS_PER_LAST_READ, Shared, Traffic};
@@ -128,7 +128,7 @@ async fn transact(session: &mut Session, steps: &[ListStep]) -> Option<()> {
         let replies = if is_single {
             std::slice::from_ref(reply)
         } else {
-            items(reply)?
+            reply.items()?
         };
         let results = steps
             .iter()

@@ -9,7 +9,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, Id, Recorded, items, number, text, verify_once};
+use super::call::{Call, Id, Recorded, number, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
 
@@ -207,10 +207,11 @@ struct Contents([(Vec<String>, usize); 3]);
 impl Contents {
     fn parse(reply: &Reply) -> Option<Self> {
         let part = |at: usize| {
-            let (members, count) = (items(reply)?.get(at)?, items(reply)?.get(at + 3)?);
-            let members = items(members)?
+            let (members, count) = (reply.items()?.get(at)?, reply.items()?.get(at + 3)?);
+            let members = members
+                .items()?
                 .iter()
-                .map(|name| text(name).map(str::to_owned));
+                .map(|name| name.as_str().map(str::to_owned));
             Some((members.collect::<Option<_>>()?, number(count)?))
         };
         Some(Self([part(0)?, part(1)?, part(2)?]))

@@ -16,7 +16,7 @@ use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::call::{Call, Id, Outcome, Recorded, items, number, text, verify_once};
+use super::call::{Call, Id, Outcome, Recorded, number, verify_once};
 use super::session::{HEALED_TIME_MAX, Link, NoReply, Session, command, multi};
 use super::{Shared, Traffic};
 
@@ -208,7 +208,7 @@ async fn publish_in_log(session: &mut Session) -> Option<Id> {
         number::<usize>(if is_script {
             reply
         } else {
-            items(reply)?.first()?
+            reply.items()?.first()?
         })
     };
     let outcome = session
@@ -248,7 +248,10 @@ async fn subscribe(shared: &Shared<PubSub>, session: &mut Session) -> Option<()>
     );
     let replies = link.exchange(&[start], Instant::now() + IDLE).await?;
     let is_confirmed = |reply: &Reply| {
-        text(items(reply)?.first()?)?
+        reply
+            .items()?
+            .first()?
+            .as_str()?
             .ends_with("subscribe")
             .then_some(())
     };
@@ -308,8 +311,8 @@ impl Subscriber {
     }
 
     fn add(&mut self, session: &Session, reply: Reply) {
-        let parse = |reply: &Reply| match text(items(reply)?.first()?)? {
-            "message" | "pmessage" => number(items(reply)?.last()?).map(Some),
+        let parse = |reply: &Reply| match reply.items()?.first()?.as_str()? {
+            "message" | "pmessage" => number(reply.items()?.last()?).map(Some),
             "pong" => Some(None),
             _ => None,
         };

@@ -17,7 +17,7 @@ use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::call::{Call, Id, Outcome, Recorded, items, number, numbers, padded, verify_once};
+use super::call::{Call, Id, Outcome, Recorded, number, numbers, padded, verify_once};
 use super::session::{HEALED_TIME_MAX, Link, NoReply, Session, command, multi};
 use super::{KEYS_PER_LAST_READ, Shared, Traffic};
 
@@ -156,7 +156,9 @@ async fn read_queues(session: &mut Session, keys: &[String]) -> Option<()> {
         });
         let commands = multi(reads);
         let parse = |reply: &Reply| {
-            let lists = items(reply).filter(|lists| lists.len() == 2 * keys.len())?;
+            let lists = reply
+                .items()
+                .filter(|lists| lists.len() == 2 * keys.len())?;
             lists.iter().map(numbers).collect::<Option<Vec<_>>>()
         };
         session

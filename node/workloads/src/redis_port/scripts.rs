@@ -9,7 +9,7 @@ use kelp_history::{Anomaly, CallId, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, Id, Outcome, Recorded, items, numbers, text, verify_once};
+use super::call::{Call, Id, Outcome, Recorded, numbers, verify_once};
 use super::session::{Command, Session, command};
 use super::{Shared, Traffic};
 
@@ -71,7 +71,7 @@ impl Traffic for Scripts {
         while session.pause().await {
             if number.is_multiple_of(2) && hash.is_none() {
                 let load = ["SCRIPT", "LOAD", TRANSFER].map(str::to_owned).into();
-                let parse = |reply: &Reply| text(reply).map(str::to_owned);
+                let parse = |reply: &Reply| reply.as_str().map(str::to_owned);
                 hash = session.call(Request::Load, &[load], parse).await.done();
             } else if session.rng().chance(400) {
                 audit(&mut session).await;
@@ -96,7 +96,7 @@ impl Traffic for Scripts {
         audit(session).await?;
         let is_time_ordered = session.env.target().is_kelp();
         let read = [command("LRANGE @scripts/ledger 0 -1")];
-        let parse = |reply: &Reply| items(reply)?.iter().map(entry).collect::<Option<Vec<_>>>();
+        let parse = |reply: &Reply| reply.items()?.iter().map(entry).collect::<Option<Vec<_>>>();
         session
             .call(Request::Ledger { is_time_ordered }, &read, parse)
             .await
@@ -222,7 +222,7 @@ fn with_keys(name: &str, script: &str) -> Command {
 }
 
 fn entry(reply: &Reply) -> Option<Entry> {
-    let fields = text(reply)?.split(' ').map(|field| field.parse().ok());
+    let fields = reply.as_str()?.split(' ').map(|field| field.parse().ok());
     fields.collect::<Option<Vec<i64>>>()?.try_into().ok()
 }
 

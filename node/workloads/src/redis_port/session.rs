@@ -12,7 +12,7 @@ use kelp_wire::NodeId;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
-use super::call::{Outcome, items};
+use super::call::Outcome;
 use crate::Env;
 use crate::pace::Pace;
 use crate::process::TIMEOUT;
@@ -273,7 +273,7 @@ impl Session {
                 Some(text) => return unexplained(text),
                 None => {}
             }
-            if let Some(text) = items(reply).and_then(|all| all.iter().find_map(error)) {
+            if let Some(text) = reply.items().and_then(|all| all.iter().find_map(error)) {
                 return unexplained(text);
             }
         }

@@ -10,7 +10,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
+use super::call::{Call, Id, Recorded, damaged, number, numbers, padded, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
 use crate::WatchLoss;
@@ -156,7 +156,7 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
             },
             None => ExecReply::Null,
         }),
-        reply => number(items(reply)?.get(1)?).map(ExecReply::Length),
+        reply => number(reply.items()?.get(1)?).map(ExecReply::Length),
     };
     let request = Request::Exec {
         id,

@@ -166,7 +166,7 @@ fn page(key: &Bytes, kind: CollectionType, position: Position, count: usize) -> 
 
 /// Reads the reply of HSCAN or SSCAN.
 fn scanned(kind: CollectionType, reply: &Reply) -> Option<Parsed> {
-    let [cursor, found] = items(reply)?.first_chunk()?;
+    let [cursor, found] = reply.items()?.first_chunk()?;
     let next = Position::of(text(cursor)?)?;
     let rows = texts(found)?;
     let rows = rows.chunks(columns(kind).len()).map(Vec::from).collect();
@@ -201,9 +201,9 @@ fn ranked(
 /// Reads the reply of XRANGE. A page can end within an entry, which may have any number of fields.
 fn entries(reply: &Reply, first: Position, count: usize) -> Option<Parsed> {
     let mut rows = Vec::new();
-    for (index, entry) in items(reply)?.iter().enumerate() {
-        let [id, fields] = items(entry)?.first_chunk()?;
-        let (id, (pairs, _)) = (text(id)?, items(fields)?.as_chunks::<2>());
+    for (index, entry) in reply.items()?.iter().enumerate() {
+        let [id, fields] = entry.items()?.first_chunk()?;
+        let (id, (pairs, _)) = (text(id)?, fields.items()?.as_chunks::<2>());
         let own = Position::of(id)?;
         let is_first = (own.start, own.sequence) == (first.start, first.sequence);
         let shown = if is_first { first.skipped } else { 0 };
@@ -217,13 +217,6 @@ fn entries(reply: &Reply, first: Position, count: usize) -> Option<Parsed> {
     Some((rows, None))
 }
 
-fn items(reply: &Reply) -> Option<&[Reply]> {
-    match reply {
-        Reply::Array(items) => Some(items),
-        _ => None,
-    }
-}
-
 fn text(reply: &Reply) -> Option<&Bytes> {
     match reply {
         Reply::Bulk(text) => Some(text),
@@ -232,7 +225,7 @@ fn text(reply: &Reply) -> Option<&Bytes> {
 }
 
 fn texts(reply: &Reply) -> Option<Vec<Bytes>> {
-    let items = items(reply)?.iter();
+    let items = reply.items()?.iter();
     items.map(|item| text(item).cloned()).collect()
 }
 

@@ -16,7 +16,7 @@ use super::server::{
     BATCH_BYTES, Command, Server, command, is_unknown_command, labelled, number, string, strings,
     unexpected, unsigned,
 };
-use crate::redis_call::{is_gone, items};
+use crate::redis_call::is_gone;
 
 /// Keys that are read together. Memory holds one page of each.
 pub(super) const KEYS_PER_ROUND: usize = 512;
@@ -169,7 +169,9 @@ impl Reader {
 
     /// Takes the reply of a step; `None` if it has the wrong form.
     fn accept(&mut self, step: Step, reply: &Reply) -> Option<()> {
-        let is_full = items(reply).is_some_and(|page| page.len() as u64 == self.page_count);
+        let is_full = reply
+            .items()
+            .is_some_and(|page| page.len() as u64 == self.page_count);
         let next_id = || id_after(reply).filter(|_| is_full);
         match step {
             Step::ExpiryTime if is_unknown_command(reply) => {
@@ -206,12 +208,12 @@ impl Reader {
                 self.found.are_field_expiries_unknown = true;
             }
             Step::FieldExpiries(names) => {
-                let times = names.into_iter().zip(items(reply)?);
+                let times = names.into_iter().zip(reply.items()?);
                 self.field_expiries
                     .extend(times.filter_map(|(name, time)| Some((name, field_expiry(time)?))));
             }
             Step::Entries(_) => {
-                for entry in items(reply)? {
+                for entry in reply.items()? {
                     let (id, fields) = labelled(entry)?;
                     self.found.add(&id, &fields);
                 }
@@ -221,7 +223,7 @@ impl Reader {
                 .found
                 .add_position(field(reply, "last-generated-id")?, &[]),
             Step::Groups => {
-                for group in items(reply)? {
+                for group in reply.items()? {
                     let name = field(group, "name")?;
                     let last = field(group, "last-delivered-id")?;
                     self.found.add_position(last, std::slice::from_ref(name));
@@ -229,8 +231,8 @@ impl Reader {
                 }
             }
             Step::Pending(group, _) => {
-                for entry in items(reply)? {
-                    let [id, consumer] = items(entry)?.first_chunk()?;
+                for entry in reply.items()? {
+                    let [id, consumer] = entry.items()?.first_chunk()?;
                     self.found
                         .add_position(string(id)?, &[group.clone(), string(consumer)?.clone()]);
                 }
@@ -295,7 +297,7 @@ fn field_expiry(reply: &Reply) -> Option<u64> {
 
 /// The id that follows a page of entries. Exclusive ranges would need Redis 6.2.
 fn id_after(page: &Reply) -> Option<Bytes> {
-    let last = string(items(items(page)?.last()?)?.first()?)?;
+    let last = string(page.items()?.last()?.items()?.first()?)?;
     let mut parts = last.split(|byte| *byte == b'-').map(number::<u64>);
     let (millis, (sequence, carry)) = (parts.next()??, parts.next()??.overflowing_add(1));
     Some(format!("{}-{sequence}", millis.checked_add(carry.into())?).into())
@@ -303,7 +305,8 @@ fn id_after(page: &Reply) -> Option<Bytes> {
 
 /// A string among the names and values of an XINFO reply.
 fn field<'a>(reply: &'a Reply, name: &str) -> Option<&'a Bytes> {
-    let pair = items(reply)?
+    let pair = reply
+        .items()?
         .chunks(2)
         .find(|pair| string(&pair[0]).is_some_and(|found| found == name))?;
     string(pair.get(1)?)

@@ -8,7 +8,6 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::shown;
 
 use super::Result;
-use crate::redis_call::items;
 
 /// A request is sent at this size. It then delays other clients for some milliseconds only.
 pub(super) const BATCH_BYTES: usize = 1 << 20;
@@ -92,13 +91,13 @@ pub(super) fn string(reply: &Reply) -> Option<&Bytes> {
 }
 
 pub(super) fn strings(reply: &Reply) -> Option<Vec<Bytes>> {
-    let items = items(reply)?.iter();
+    let items = reply.items()?.iter();
     items.map(|item| string(item).cloned()).collect()
 }
 
 /// The string and the array of a SCAN page or a stream entry.
 pub(super) fn labelled(reply: &Reply) -> Option<(Bytes, Vec<Bytes>)> {
-    match items(reply)? {
+    match reply.items()? {
         [Reply::Bulk(label), rest] => Some((label.clone(), strings(rest)?)),
         _ => None,
     }

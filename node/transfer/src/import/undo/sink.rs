@@ -14,7 +14,7 @@ use super::{Action, Tally, UndoClients, UndoOptions};
 use crate::import::pipeline::{Certainty, Sink};
 use crate::record::Record;
 use crate::record::collection::PartCommands;
-use crate::redis_call::{call, items};
+use crate::redis_call::call;
 
 pub(super) struct Copier(Arc<Shared>);
 
@@ -165,7 +165,7 @@ async fn restore(
         restore.splice(..0, ["kelp.stage".into(), state]);
     }
     let reply = call(client, database, &[restore]).await?;
-    Ok(match (items(&reply), part.has_more) {
+    Ok(match (reply.items(), part.has_more) {
         (Some([Reply::Bulk(state)]), true) => Step::Staged(state.clone()),
         (_, false) if reply == Reply::ok() => Step::Done,
         _ => Step::Failed("RESTORE had an unexpected reply".to_owned()),

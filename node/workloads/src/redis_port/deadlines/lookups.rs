@@ -8,7 +8,7 @@ use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::super::call::{Outcome, items, number};
+use super::super::call::{Outcome, number};
 use super::super::expiring::{Caller, Port};
 use super::super::session::{Command, Link, command, multi};
 use super::{Request, Sighting, WITNESS_MILLIS};
@@ -71,10 +71,10 @@ impl Lookup {
     fn finds(self, reply: &Reply) -> Option<bool> {
         Some(match self {
             Self::Get | Self::Stale | Self::Script => *reply != Reply::Null,
-            Self::Transaction => *items(reply)?.first()? != Reply::Null,
+            Self::Transaction => *reply.items()?.first()? != Reply::Null,
             Self::Exists => number::<u64>(reply)? > 0,
-            Self::Keys => !items(reply)?.is_empty(),
-            Self::Scan | Self::Range => !items(items(reply)?.last()?)?.is_empty(),
+            Self::Keys => !reply.items()?.is_empty(),
+            Self::Scan | Self::Range => !reply.items()?.last()?.items()?.is_empty(),
         })
     }
 
