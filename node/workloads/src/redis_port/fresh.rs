@@ -60,9 +60,8 @@ impl Traffic for Fresh {
             let commands = multi([set, command("INCR @fresh/count")]);
             let count = |reply: &Reply| number::<u64>(reply.items()?.get(1)?);
             if session
-                .call(Request::Increment, &commands, count)
+                .ask(Request::Increment, &commands, count)
                 .await
-                .done()
                 .is_some()
             {
                 join_all(readers.iter_mut().map(read)).await;
@@ -113,7 +112,6 @@ async fn read(session: &mut Session) -> Option<u64> {
         reply => number(reply),
     };
     session
-        .call(Request::Read, &[command("GET @fresh/count")], count)
+        .ask(Request::Read, &[command("GET @fresh/count")], count)
         .await
-        .done()
 }

@@ -89,9 +89,8 @@ impl Traffic for Holds {
         }
         let read = [command("LLEN @holds/list")];
         session
-            .call(Request::Read, &read, number::<u64>)
+            .ask(Request::Read, &read, number::<u64>)
             .await
-            .done()
             .map(drop)
     }
 
@@ -102,9 +101,8 @@ impl Traffic for Holds {
 
 async fn push(session: &mut Session, push: Command) -> bool {
     session
-        .call(Request::Increment, &[push], number::<u64>)
+        .ask(Request::Increment, &[push], number::<u64>)
         .await
-        .done()
         .is_some()
 }
 

@@ -139,7 +139,7 @@ async fn transact(session: &mut Session, steps: &[ListStep]) -> Option<()> {
             });
         results.collect::<Option<Vec<_>>>()
     };
-    session.call(steps, &commands, parse).await.done().map(drop)
+    session.ask(steps, &commands, parse).await.map(drop)
 }
 
 fn verify(transactions: &[Transaction]) -> Result<(), Finding> {

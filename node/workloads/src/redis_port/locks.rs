@@ -80,9 +80,8 @@ impl Traffic for Locks {
     async fn last_read(_: &Shared<Self>, session: &mut Session) -> Option<()> {
         let read = [command("LRANGE @lock/journal 0 -1")];
         session
-            .call(Request::Journal, &read, numbers)
+            .ask(Request::Journal, &read, numbers)
             .await
-            .done()
             .map(drop)
     }
 
@@ -122,20 +121,18 @@ async fn hold(session: &mut Session) -> Option<bool> {
         reply => number(reply).map(Some),
     };
     let token = session
-        .call(Request::Acquire(id), &[script(ACQUIRE, id)], token)
-        .await
-        .done()??;
+        .ask(Request::Acquire(id), &[script(ACQUIRE, id)], token)
+        .await??;
     let read = [command("LLEN @lock/journal")];
-    let length = session.call(Request::Length, &read, number).await.done()?;
+    let length = session.ask(Request::Length, &read, number).await?;
     if session.rng().chance(HALT_PERMILLE) {
         tokio::time::sleep(session.rng().duration(TTL / 2, HALT_MAX)).await;
     }
     let is_accepted = |reply: &Reply| number(reply).map(|count: u8| count > 0);
     let request = Request::Write { id, token, length };
     session
-        .call(request, &[script(WRITE, id)], is_accepted)
+        .ask(request, &[script(WRITE, id)], is_accepted)
         .await
-        .done()
 }
 
 fn script(source: &str, id: Id) -> Command {

@@ -133,9 +133,8 @@ async fn add(session: &mut Session, board: Board) -> Option<Id> {
         id,
     };
     session
-        .call(request, &board.addition(id), |_| Some(()))
+        .ask(request, &board.addition(id), |_| Some(()))
         .await
-        .done()
         .map(|()| id)
 }
 
@@ -145,11 +144,7 @@ async fn read(session: &mut Session, board: Board, is_last: bool) -> Option<()> 
         is_last,
     };
     let parse = |reply: &Reply| Some(Contents::parse(reply)?.batches(board.batch_members));
-    session
-        .call(request, &board.reads(), parse)
-        .await
-        .done()
-        .map(drop)
+    session.ask(request, &board.reads(), parse).await.map(drop)
 }
 
 impl Board {

@@ -162,9 +162,8 @@ async fn read_queues(session: &mut Session, keys: &[String]) -> Option<()> {
             lists.iter().map(numbers).collect::<Option<Vec<_>>>()
         };
         session
-            .call(Request::Read(keys.to_vec()), &commands, parse)
-            .await
-            .done()?;
+            .ask(Request::Read(keys.to_vec()), &commands, parse)
+            .await?;
     }
     Some(())
 }
@@ -179,11 +178,7 @@ async fn push(session: &mut Session, key: &str) -> bool {
     };
     let push = [command(&format!("RPUSH @{key} {element}"))];
     let request = Request::Push(key.to_owned(), vec![id]);
-    session
-        .call(request, &push, number::<usize>)
-        .await
-        .done()
-        .is_some()
+    session.ask(request, &push, number::<usize>).await.is_some()
 }
 
 async fn pop_or_move(session: &mut Session, key: String, moves: bool) {

@@ -72,7 +72,7 @@ impl Traffic for Scripts {
             if number.is_multiple_of(2) && hash.is_none() {
                 let load = ["SCRIPT", "LOAD", TRANSFER].map(str::to_owned).into();
                 let parse = |reply: &Reply| reply.as_str().map(str::to_owned);
-                hash = session.call(Request::Load, &[load], parse).await.done();
+                hash = session.ask(Request::Load, &[load], parse).await;
             } else if session.rng().chance(400) {
                 audit(&mut session).await;
             } else {
@@ -98,9 +98,8 @@ impl Traffic for Scripts {
         let read = [command("LRANGE @scripts/ledger 0 -1")];
         let parse = |reply: &Reply| reply.items()?.iter().map(entry).collect::<Option<Vec<_>>>();
         session
-            .call(Request::Ledger { is_time_ordered }, &read, parse)
+            .ask(Request::Ledger { is_time_ordered }, &read, parse)
             .await
-            .done()
             .map(drop)
     }
 
@@ -212,7 +211,7 @@ async fn audit(session: &mut Session) -> Option<Audit> {
     };
     let read = with_keys(session.rng().pick::<&str>(&names), AUDIT);
     let parse = |reply: &Reply| Audit::try_from(numbers(reply)?).ok();
-    session.call(Request::Audit, &[read], parse).await.done()
+    session.ask(Request::Audit, &[read], parse).await
 }
 
 fn with_keys(name: &str, script: &str) -> Command {

@@ -132,6 +132,16 @@ impl Session {
         self.link.as_ref().map(|link| link.node)
     }
 
+    /// Like [`Self::call`], for a caller that needs only the reply.
+    pub(super) async fn ask<T: Serialize>(
+        &mut self,
+        request: impl Serialize,
+        commands: &[Command],
+        parse: impl FnOnce(&Reply) -> Option<T>,
+    ) -> Option<T> {
+        self.call(request, commands, parse).await.done()
+    }
+
     /// Like [`Self::call_uncounted`], and a reply counts as progress of the cluster.
     pub(super) async fn call<T: Serialize>(
         &mut self,

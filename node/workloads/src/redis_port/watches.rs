@@ -83,9 +83,8 @@ impl Traffic for Watches {
     async fn last_read(_: &Shared<Self>, session: &mut Session) -> Option<()> {
         let read = [command("LRANGE @watch/journal 0 -1")];
         session
-            .call(Request::Journal, &read, numbers)
+            .ask(Request::Journal, &read, numbers)
             .await
-            .done()
             .map(drop)
     }
 
@@ -164,11 +163,7 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
         removes,
         watch,
     };
-    session
-        .call(request, &commands, parse)
-        .await
-        .done()
-        .map(drop)
+    session.ask(request, &commands, parse).await.map(drop)
 }
 
 fn write(session: &Session, key: usize, id: Id) -> Command {

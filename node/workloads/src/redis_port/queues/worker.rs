@@ -59,9 +59,8 @@ async fn push_jobs(session: &mut Session, key: &str) -> bool {
     push.extend(jobs.iter().map(Id::to_string));
     let request = Request::Push(key.to_owned(), jobs);
     session
-        .call(request, &[push], number::<usize>)
+        .ask(request, &[push], number::<usize>)
         .await
-        .done()
         .is_some()
 }
 
