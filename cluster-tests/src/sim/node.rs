@@ -229,6 +229,11 @@ impl SimNode {
         }
     }
 
+    /// Asks the node to hand its leadership to `to`, without waiting. It may refuse.
+    pub(crate) fn transfer_leader(&self, to: NodeId) {
+        self.spawn_inside(|inside| async move { drop(inside.raft.transfer_leader(to).await) });
+    }
+
     /// Starts its process; nothing happens while there is one.
     pub(crate) fn start(&mut self, world: &WorldClock, network: &Network) {
         if self.incarnation.is_some() {

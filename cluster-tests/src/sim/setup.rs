@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_client::{Client, Transport};
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::{
     EntryLimits, NodeAddresses, NodeOptions, RespOrder, RespOutage, TelemetryMode,
@@ -223,6 +224,18 @@ fn member(node: NodeId, is_named: bool) -> Member {
         voter: true,
         ..Member::default()
     }
+}
+
+/// A client of the client ports of `nodes`. It writes in a session.
+pub(crate) fn client(nodes: &[NodeId], transport: Arc<dyn Transport>, rng: &SimRng) -> Client {
+    let endpoint = |node: &NodeId| address(*node, CLIENT_PORT).to_string();
+    Client::builder()
+        .endpoints(nodes.iter().map(endpoint))
+        .exactly_once(true)
+        .transport(transport)
+        .rng(Arc::new(rng.clone()))
+        .build()
+        .expect("the address has a port")
 }
 
 /// The socket address of `port` on `node`.

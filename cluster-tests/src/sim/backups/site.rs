@@ -16,7 +16,7 @@ use super::Schedule;
 use crate::sim::cluster::Cluster;
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
-use crate::sim::setup::{CLIENT_PORT, Knobs, address};
+use crate::sim::setup::{self, Knobs};
 use crate::sim::{Host, SimRng, Trace, lock};
 
 /// The keys of a state, by their revisions.
@@ -91,19 +91,9 @@ impl Site {
     }
 
     pub(super) fn client(&self, nodes: &[NodeId], rng: &SimRng) -> Client {
-        let builder = Client::builder()
-            .endpoints(
-                nodes
-                    .iter()
-                    .map(|node| address(*node, CLIENT_PORT).to_string()),
-            )
-            .exactly_once(true)
-            .transport(self.cluster.network().transport(Host::Client(0)))
-            .rng(Arc::new(rng.clone()));
-        self.cluster
-            .clients()
-            .inside(|| builder.build())
-            .expect("the address has a port")
+        let transport = self.cluster.network().transport(Host::Client(0));
+        let client = || setup::client(nodes, transport, rng);
+        self.cluster.clients().inside(client)
     }
 
     /// Starts the nodes that are off, with or without backups.

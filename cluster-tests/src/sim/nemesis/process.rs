@@ -74,9 +74,6 @@ pub(super) fn transfer(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy
         return None;
     }
     let to = *rng.pick(&others);
-    cluster.node(leader).spawn_inside(|inside| async move {
-        // The transfer may be refused.
-        drop(inside.raft.transfer_leader(to).await);
-    });
+    cluster.node(leader).transfer_leader(to);
     Some(Vec::new())
 }

@@ -154,11 +154,7 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
     while world.cluster.now() < until {
         let first = world.cluster.leader();
         if let Some(first) = first.filter(|first| *first != node) {
-            let leader = world.cluster.node(first);
-            leader.spawn_inside(|inside| async move {
-                // The transfer may be refused.
-                drop(inside.raft.transfer_leader(node).await);
-            });
+            world.cluster.node(first).transfer_leader(node);
         }
         world.demand_progress(&rest, OUTAGE_MAX)?;
         world.pass(ROUND / 8)?;

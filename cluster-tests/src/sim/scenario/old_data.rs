@@ -160,24 +160,16 @@ impl Writer {
     fn add(&mut self, world: &mut World, name: &str, members: Range<u32>) -> Result<(), Failure> {
         let words = |of: fn(u32) -> String| Vec::from_iter(members.clone().map(of)).join(" ");
         let (single, pairs) = (words(|at| at.to_string()), words(|at| format!("{at} {at}")));
-        for line in [
-            format!("HSET {name}:hash {pairs}"),
-            format!("SADD {name}:set {single}"),
-            format!("ZADD {name}:sorted {pairs}"),
-        ] {
-            self.log(world, &line)?;
-        }
+        self.log(world, &format!("HSET {name}:hash {pairs}"))?;
+        self.log(world, &format!("SADD {name}:set {single}"))?;
+        self.log(world, &format!("ZADD {name}:sorted {pairs}"))?;
         Ok(())
     }
 
     fn remove(&mut self, world: &mut World, name: &str, member: u32) -> Result<(), Failure> {
-        for line in [
-            format!("HDEL {name}:hash {member}"),
-            format!("SREM {name}:set {member}"),
-            format!("ZREM {name}:sorted {member}"),
-        ] {
-            self.log(world, &line)?;
-        }
+        self.log(world, &format!("HDEL {name}:hash {member}"))?;
+        self.log(world, &format!("SREM {name}:set {member}"))?;
+        self.log(world, &format!("ZREM {name}:sorted {member}"))?;
         Ok(())
     }
 

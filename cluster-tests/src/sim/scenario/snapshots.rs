@@ -361,9 +361,7 @@ fn new_leader(world: &mut World) -> Result<(), Failure> {
         reach(world, CATCH_UP_MAX, "a snapshot in flight", |world| {
             received(world, node) > before
         })?;
-        ask(world, old, move |inside| async move {
-            drop(inside.raft.transfer_leader(to).await);
-        });
+        world.cluster.node(old).transfer_leader(to);
         world.pass(Duration::from_secs(2))?;
         slow_down(world, node, None);
         catch_up(world, node, CATCH_UP_MAX)?;

@@ -11,9 +11,8 @@ use kelp_state::NodeId;
 
 use super::tables::TableChange;
 use crate::sim::clock::WorldClock;
-use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::world::World;
-use crate::sim::{Host, SimRng, lock};
+use crate::sim::{Host, SimRng, lock, setup};
 
 /// The start of each tag. It is long enough to be found in the keys of the engine.
 pub(super) const TAG_START: &str = "{tag-";
@@ -118,17 +117,7 @@ impl Board {
     }
 
     pub(super) fn client_of(&self, nodes: &[NodeId], rng: &SimRng) -> Client {
-        Client::builder()
-            .endpoints(
-                nodes
-                    .iter()
-                    .map(|node| address(*node, CLIENT_PORT).to_string()),
-            )
-            .exactly_once(true)
-            .transport(Arc::clone(&self.transport))
-            .rng(Arc::new(rng.clone()))
-            .build()
-            .expect("the address has a port")
+        setup::client(nodes, Arc::clone(&self.transport), rng)
     }
 }
 

@@ -40,12 +40,7 @@ pub(super) fn transfer_leadership(run: &mut Sharded, route: &Route) -> Result<()
         .expect("a shard has three nodes");
     for number in 0..MESSAGE_COUNT {
         if number == MESSAGE_COUNT / 2 {
-            run.world
-                .cluster
-                .node(from)
-                .spawn_inside(|inside| async move {
-                    drop(inside.raft.transfer_leader(to).await);
-                });
+            run.world.cluster.node(from).transfer_leader(to);
         }
         send(
             run,
