@@ -35,6 +35,11 @@ fn with_replies<T>(
     (result, requests.collect())
 }
 
+/// Applies `change` to an object, as [`with_replies`] does.
+fn changed(replies: &[(u16, String)], change: Change) -> (Result<String>, Vec<(String, usize)>) {
+    with_replies(replies, |store| now(store.change("t", change)))
+}
+
 fn document(root: &str, body: &str) -> (u16, String) {
     let space = "http://s3.amazonaws.com/doc/2006-03-01/";
     (200, format!("<{root} xmlns=\"{space}\">{body}</{root}>"))
@@ -138,11 +143,7 @@ fn the_object_decides_a_completion_without_a_reply() {
             (error(404, "NoSuchKey", ""), false),
         ] {
             let replies = [&doubtful[..], &[end]].concat();
-            let (put, requests) =
-                with_replies(
-                    &replies,
-                    |store| now(store.change("t", finish("u", &["e"]))),
-                );
+            let (put, requests) = changed(&replies, finish("u", &["e"]));
             let (head, _) = requests.last().unwrap();
             assert!(head.starts_with("GET /bucket/p/t?") && head.contains("range: bytes=7-8"));
             match put {
@@ -214,9 +215,7 @@ fn a_conditional_write_accepts_an_existing_object_and_a_server_without_condition
             vec![true, false],
         ),
     ] {
-        let (put, requests) = with_replies(&replies, |store| {
-            now(store.change("t", Change::PutIfAbsent("a".into())))
-        });
+        let (put, requests) = changed(&replies, Change::PutIfAbsent("a".into()));
         put.unwrap();
         let sent = requests
             .iter()

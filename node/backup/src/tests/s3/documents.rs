@@ -87,7 +87,7 @@ fn an_upload_needs_the_replies_of_s3() {
     for change in [Change::BeginUpload, finish("u", &[])] {
         for body in ["ok", "<html></html>", "<InitiateMultipartUploadResult/>"] {
             let replies = [(200, body.to_owned())];
-            let (put, _) = with_replies(&replies, |store| now(store.change("t", change.clone())));
+            let (put, _) = changed(&replies, change.clone());
             assert!(matches!(put, Err(RepositoryError::Refused(_))), "{body}");
         }
     }
@@ -96,7 +96,7 @@ fn an_upload_needs_the_replies_of_s3() {
 #[test]
 fn an_etag_that_xml_cannot_hold_is_refused_without_a_request() {
     let change = finish("u", &["e", "\u{1}"]);
-    let (put, requests) = with_replies(&[], |store| now(store.change("t", change)));
+    let (put, requests) = changed(&[], change);
     let error = put.unwrap_err();
     assert!(matches!(error, RepositoryError::Refused(_)), "{error}");
     assert!(error.to_string().contains("ETag of a part"), "{error}");

@@ -35,8 +35,7 @@ fn every_kind_of_request_is_repeated_after_a_503() {
         (finish("u", &[]), finished),
         (Change::AbortUpload(upload()), empty()),
     ] {
-        let (changed, _) = with_replies(&after_503(reply), |store| now(store.change("t", change)));
-        changed.unwrap();
+        changed(&after_503(reply), change).0.unwrap();
     }
     let (read, _) = with_replies(&after_503(empty()), |store| now(store.read("t", 0, 1)));
     read.unwrap();
@@ -52,16 +51,9 @@ fn every_kind_of_request_is_repeated_after_a_503() {
 fn a_removal_that_may_be_in_flight_is_not_repeated() {
     for status in [BROKEN, 408, 502, 504] {
         let replies = [(status, String::new()), (200, String::new())];
-        let (removed, _) =
-            with_replies(
-                &replies[..1],
-                |store| now(store.change("t", Change::Remove)),
-            );
+        let (removed, _) = changed(&replies[..1], Change::Remove);
         assert!(matches!(removed, Err(RepositoryError::Unavailable(_))));
-        let (put, _) = with_replies(&replies, |store| {
-            now(store.change("t", Change::Put("a".into())))
-        });
-        put.unwrap();
+        changed(&replies, Change::Put("a".into())).0.unwrap();
     }
 }
 
