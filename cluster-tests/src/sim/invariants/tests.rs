@@ -2,6 +2,8 @@
 
 mod fixture;
 
+use std::assert_matches;
+
 use kelp_raft::Inspection;
 use kelp_state::{ChainHash, StampMillis, Term};
 
@@ -172,10 +174,7 @@ fn another_entry_at_a_committed_index_is_found() {
     fixture.append(&[3], leader(0, 3), b"one");
     fixture.commit(&[1, 3], 2);
     let found = fixture.check();
-    let Err(InvariantViolation::Diverged { node: who, .. }) = found else {
-        panic!("{found:?}");
-    };
-    assert_eq!(who, node(3));
+    assert_matches!(found, Err(InvariantViolation::Diverged { node: who, .. }) if who == node(3));
 }
 
 #[test]
@@ -185,10 +184,7 @@ fn other_bytes_at_a_committed_index_are_found() {
     fixture.append(&[3], FIRST, b"two");
     fixture.commit(&[1, 2, 3], 2);
     let found = fixture.check();
-    let Err(InvariantViolation::Diverged { hashes, .. }) = found else {
-        panic!("{found:?}");
-    };
-    assert!(hashes.is_some());
+    assert_matches!(found, Err(InvariantViolation::Diverged { hashes, .. }) if hashes.is_some());
 }
 
 #[test]
@@ -239,10 +235,7 @@ fn a_node_without_a_process_counts_with_what_it_had() {
     fixture.append(&[1], FIRST, b"two");
     fixture.commit(&[1], 3);
     let found = fixture.check();
-    assert!(
-        matches!(found, Err(InvariantViolation::NotOnMajority { .. })),
-        "{found:?}"
-    );
+    assert_matches!(found, Err(InvariantViolation::NotOnMajority { .. }));
 }
 
 #[test]
@@ -274,10 +267,7 @@ fn a_mark_that_decreases_within_a_boot_is_found() {
     fixture.check().unwrap();
     fixture.fake(2).now.purged = None;
     let found = fixture.check();
-    let Err(InvariantViolation::WentBack { mark, .. }) = found else {
-        panic!("{found:?}");
-    };
-    assert_eq!(mark, Mark::Purged);
+    assert_matches!(found, Err(InvariantViolation::WentBack { mark, .. }) if mark == Mark::Purged);
 }
 
 #[test]
@@ -347,10 +337,7 @@ fn a_vote_forgotten_by_a_restart_is_found() {
     fake.now.vote = None;
     fake.now.durable_vote = None;
     let found = fixture.check();
-    let Err(InvariantViolation::Forgotten { mark, .. }) = found else {
-        panic!("{found:?}");
-    };
-    assert_eq!(mark, Mark::Vote);
+    assert_matches!(found, Err(InvariantViolation::Forgotten { mark, .. }) if mark == Mark::Vote);
 }
 
 #[test]
@@ -365,10 +352,7 @@ fn a_flushed_state_forgotten_by_a_restart_is_found() {
     fake.now.applied = Some(index(0));
     fake.now.chain = ChainHash::new(0);
     let found = fixture.check();
-    let Err(InvariantViolation::Forgotten { mark, .. }) = found else {
-        panic!("{found:?}");
-    };
-    assert_eq!(mark, Mark::Applied);
+    assert_matches!(found, Err(InvariantViolation::Forgotten { mark, .. }) if mark == Mark::Applied);
 }
 
 #[test]
@@ -432,10 +416,7 @@ fn another_state_after_the_same_entry_in_a_later_boot_is_found() {
     fixture.fake(1).restart();
     fixture.fake(1).now.chain = ChainHash::new(7);
     let found = fixture.check();
-    assert!(
-        matches!(found, Err(InvariantViolation::ChainDiffers { .. })),
-        "{found:?}"
-    );
+    assert_matches!(found, Err(InvariantViolation::ChainDiffers { .. }));
 }
 
 #[test]

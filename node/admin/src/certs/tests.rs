@@ -3,6 +3,7 @@
     reason = "these tests look at files and their modes"
 )]
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -41,7 +42,7 @@ fn authority_on_disk_is_the_one_that_was_made() {
     let summary = describe(&directory.join("ca.crt")).unwrap();
     assert_eq!(summary.identity, Identity::Authority(made.cluster()));
     let again = init_authority(&directory, &*clock(), &SeededRng::new(6));
-    assert!(matches!(again, Err(CertsError::Exists { .. })));
+    assert_matches!(again, Err(CertsError::Exists { .. }));
     assert_eq!(
         Authority::open(&directory).unwrap().cluster(),
         made.cluster()
@@ -115,10 +116,7 @@ fn names_that_could_stand_for_others_are_refused() {
         &"a".repeat(64),
     ] {
         let refused = authority().issue_client(name, LEAF_LIFETIME, &*clock(), &rng);
-        assert!(
-            matches!(refused, Err(CertsError::BadName { .. })),
-            "{name:?}"
-        );
+        assert_matches!(refused, Err(CertsError::BadName { .. }), "{name:?}");
     }
     let other = node_name(CLUSTER, NodeId::new(1));
     let rooted = format!("{other}.");
@@ -131,10 +129,7 @@ fn names_that_could_stand_for_others_are_refused() {
         &other.to_uppercase(),
     ] {
         let refused = authority().issue_node(&node_request(&[host]), &*clock(), &rng);
-        assert!(
-            matches!(refused, Err(CertsError::BadName { .. })),
-            "{host:?}"
-        );
+        assert_matches!(refused, Err(CertsError::BadName { .. }), "{host:?}");
     }
 }
 
@@ -173,10 +168,7 @@ fn bundle_is_read_back_and_its_key_is_private() {
     assert_eq!(read.certificate_pem, issued.certificate_pem);
     assert_eq!(read.authority_pem, issued.authority_pem);
     assert!(!format!("{read:?}").contains("PRIVATE"));
-    assert!(matches!(
-        issued.write(&directory),
-        Err(CertsError::Exists { .. })
-    ));
+    assert_matches!(issued.write(&directory), Err(CertsError::Exists { .. }));
 }
 
 #[test]
@@ -187,10 +179,7 @@ fn nothing_is_written_where_one_file_is_in_the_way() {
     issued.write(&directory).unwrap();
     assert_eq!(mode_of(&directory), 0o700);
     fs::remove_file(directory.join("node.key")).unwrap();
-    assert!(matches!(
-        issued.write(&directory),
-        Err(CertsError::Exists { .. })
-    ));
+    assert_matches!(issued.write(&directory), Err(CertsError::Exists { .. }));
     assert!(!directory.join("node.key").exists());
     issued.replace(&directory).unwrap();
     assert!(Bundle::read(&directory, BundleKind::Node).is_ok());
@@ -216,10 +205,7 @@ fn authority_with_the_key_of_another_is_refused() {
     init_authority(&ours, &*clock(), &SeededRng::new(1)).unwrap();
     init_authority(&theirs, &*clock(), &SeededRng::new(2)).unwrap();
     fs::copy(theirs.join("ca.key"), ours.join("ca.key")).unwrap();
-    assert!(matches!(
-        Authority::open(&ours),
-        Err(CertsError::KeyMismatch { .. })
-    ));
+    assert_matches!(Authority::open(&ours), Err(CertsError::KeyMismatch { .. }));
 }
 
 #[test]
@@ -231,7 +217,7 @@ fn leaf_in_place_of_the_authority_is_refused() {
     fs::write(&key, &issued.key_pem).unwrap();
     fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
     let opened = Authority::open(folder.path());
-    assert!(matches!(opened, Err(CertsError::NotAuthority { .. })));
+    assert_matches!(opened, Err(CertsError::NotAuthority { .. }));
 }
 
 proptest::proptest! {

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -220,10 +221,7 @@ fn a_silent_cut_stops_requests_and_replies() {
         // In the end the connection is given up, and none can be opened.
         world.run(Duration::from_secs(10));
         let replies = replies_of(&mut world, 1, DEADLINE);
-        assert!(
-            matches!(replies[0], Err(BusError::Unreachable(_))),
-            "{replies:?}"
-        );
+        assert_matches!(replies[0], Err(BusError::Unreachable(_)));
         world.network.heal_all();
         world.run(Duration::from_secs(3));
         assert_eq!(replies_of(&mut world, 1, DEADLINE), [Ok(number(0))]);
@@ -264,11 +262,8 @@ fn calls_to_a_killed_process_are_lost_then_unreachable() {
     world.run(Duration::from_millis(5));
     world.kill(node(2), Death::Process);
     let (first, second) = world.finish(slow, Duration::from_secs(1));
-    assert!(matches!(first, Err(BusError::Lost(_))), "{first:?}");
-    assert!(
-        matches!(second, Err(BusError::Unreachable(_))),
-        "{second:?}"
-    );
+    assert_matches!(first, Err(BusError::Lost(_)));
+    assert_matches!(second, Err(BusError::Unreachable(_)));
     // It comes back as a new process.
     let _seen = serve(&mut world, 2);
     world.run(Duration::from_secs(1));
@@ -287,13 +282,10 @@ fn calls_to_an_unpowered_machine_time_out() {
     );
     let calls = call_in_turn(&mut world, 1, DEADLINE);
     let replies = world.finish(calls, Duration::from_secs(10));
-    assert!(matches!(replies[0], Err(BusError::Lost(_))), "{replies:?}");
+    assert_matches!(replies[0], Err(BusError::Lost(_)));
     let calls = call_in_turn(&mut world, 1, Duration::from_millis(500));
     let replies = world.finish(calls, Duration::from_secs(10));
-    assert!(
-        matches!(replies[0], Err(BusError::Unreachable(_))),
-        "{replies:?}"
-    );
+    assert_matches!(replies[0], Err(BusError::Unreachable(_)));
 }
 
 #[test]
@@ -342,7 +334,7 @@ fn a_request_can_be_withdrawn_while_the_link_dials() {
     assert!(permit.withdraw());
     world.network.heal_all();
     let reply = world.finish(call, DEADLINE);
-    assert!(matches!(reply, Err(BusError::Unreachable(_))), "{reply:?}");
+    assert_matches!(reply, Err(BusError::Unreachable(_)));
     world.run(Duration::from_secs(3));
     assert!(seen.lock().unwrap().is_empty());
     assert_eq!(world.network.counters().withdrawn, 1);
@@ -359,7 +351,7 @@ fn a_refused_request_closes_the_connection() {
             .await
     });
     let reply = world.finish(call, Duration::from_secs(1));
-    assert!(matches!(reply, Err(BusError::Lost(_))), "{reply:?}");
+    assert_matches!(reply, Err(BusError::Lost(_)));
 }
 
 #[test]
@@ -373,7 +365,7 @@ fn the_bus_of_a_dead_process_reaches_no_peer() {
             .await
     });
     let reply = world.finish(call, Duration::from_secs(1));
-    assert!(matches!(reply, Err(BusError::Unreachable(_))), "{reply:?}");
+    assert_matches!(reply, Err(BusError::Unreachable(_)));
 }
 
 #[test]
