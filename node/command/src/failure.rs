@@ -86,6 +86,11 @@ impl Failure {
         }
     }
 
+    /// A negative answer, such as an absent key.
+    pub fn negative(message: impl Into<String>) -> Self {
+        Self::new(Exit::Negative, message)
+    }
+
     /// A wrong command line or configuration.
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Exit::Usage, message)

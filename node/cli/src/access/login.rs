@@ -81,7 +81,7 @@ pub(crate) fn log_out(args: &LogoutArgs, context: &Context<'_>) -> Result<Exit, 
     let mut logins = SavedLogins::read(&path)?;
     if !logins.remove(&endpoints) {
         let text = format!("no login is saved for {}", endpoints.join(","));
-        return Err(Failure::new(Exit::Negative, text).hint("see --endpoints and --all"));
+        return Err(Failure::negative(text).hint("see --endpoints and --all"));
     }
     logins.write(&path).map(|()| Exit::Done)
 }

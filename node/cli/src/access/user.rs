@@ -345,7 +345,7 @@ fn find(target: &Target, name: &str) -> Result<UserInfo, Failure> {
     let first = page(target, name.to_owned())?.into_iter().next();
     first.filter(|user| user.name == name).ok_or_else(|| {
         let text = format!("no user is named '{}'", printable(name));
-        Failure::new(Exit::Negative, text)
+        Failure::negative(text)
     })
 }
 

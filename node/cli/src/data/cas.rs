@@ -73,10 +73,7 @@ pub(crate) fn run(args: CasArgs, context: Context<'_>) -> Result<Exit, Failure> 
         0 => format!("'{key}' is absent"),
         revision => format!("'{key}' was last written at revision {revision}"),
     };
-    Err(Failure::new(
-        Exit::Negative,
-        format!("nothing was changed: {found}"),
-    ))
+    Err(Failure::negative(format!("nothing was changed: {found}")))
 }
 
 struct Change {

@@ -111,10 +111,10 @@ fn delete_prefix(target: &Target, prefix: &[u8]) -> Result<Exit, Failure> {
         OutputFormat::Table | OutputFormat::Raw => terminal::line(count)?,
     }
     if count == 0 {
-        return Err(Failure::new(
-            Exit::Negative,
-            format!("no key begins with '{}'", escape(prefix)),
-        ));
+        return Err(Failure::negative(format!(
+            "no key begins with '{}'",
+            escape(prefix)
+        )));
     }
     Ok(Exit::Done)
 }

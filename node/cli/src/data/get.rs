@@ -68,7 +68,7 @@ pub(crate) fn run(args: GetArgs, context: Context<'_>) -> Result<Exit, Failure> 
 
 /// The error for a missing key.
 pub(crate) fn absent(key: &[u8]) -> Failure {
-    Failure::new(Exit::Negative, format!("no key '{}'", escape(key)))
+    Failure::negative(format!("no key '{}'", escape(key)))
 }
 
 /// The error for a key whose value `-o raw` cannot print.

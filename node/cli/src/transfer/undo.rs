@@ -231,7 +231,7 @@ impl Job {
         if summary.databases.is_empty() {
             let text = "the backups have no such key at that point: name an earlier one with --until, \
                         and check --prefix and --database";
-            return Err(Failure::new(Exit::Negative, text));
+            return Err(Failure::negative(text));
         }
         let text = summary.text(dry_run);
         if has_listed {
@@ -243,13 +243,10 @@ impl Job {
         }
         match summary.total.failed {
             0 => Ok(Exit::Done),
-            count => Err(Failure::new(
-                Exit::Negative,
-                format!(
-                    "the undo is incomplete: the cluster has refused {}, for the causes above",
-                    counted(count, "key")
-                ),
-            )),
+            count => Err(Failure::negative(format!(
+                "the undo is incomplete: the cluster has refused {}, for the causes above",
+                counted(count, "key")
+            ))),
         }
     }
 }

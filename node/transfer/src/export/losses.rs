@@ -39,7 +39,7 @@ pub(super) fn conclude(
     if losses.is_empty() {
         return Ok(Exit::Done);
     }
-    Err(Failure::new(Exit::Negative, losses.join("; ")))
+    Err(Failure::negative(losses.join("; ")))
 }
 
 fn of_tsv(omitted: Omitted) -> Option<String> {

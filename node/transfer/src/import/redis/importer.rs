@@ -331,14 +331,11 @@ impl<'a> Importer<'a> {
         ));
         match self.problem_count {
             0 => Ok(Exit::Done),
-            count => Err(Failure::new(
-                Exit::Negative,
-                format!(
-                    "the copy differs from its source: {}, {} listed above",
-                    counted(count, "problem"),
-                    self.problems.len()
-                ),
-            )),
+            count => Err(Failure::negative(format!(
+                "the copy differs from its source: {}, {} listed above",
+                counted(count, "problem"),
+                self.problems.len()
+            ))),
         }
     }
 }
