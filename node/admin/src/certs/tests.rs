@@ -42,7 +42,7 @@ fn authority_on_disk_is_the_one_that_was_made() {
     let summary = describe(&directory.join("ca.crt")).unwrap();
     assert_eq!(summary.identity, Identity::Authority(made.cluster()));
     let again = init_authority(&directory, &*clock(), &SeededRng::new(6));
-    assert_matches!(again, Err(CertsError::Exists { .. }));
+    assert_matches!(again.err(), Some(CertsError::Exists { .. }));
     assert_eq!(
         Authority::open(&directory).unwrap().cluster(),
         made.cluster()
@@ -205,7 +205,10 @@ fn authority_with_the_key_of_another_is_refused() {
     init_authority(&ours, &*clock(), &SeededRng::new(1)).unwrap();
     init_authority(&theirs, &*clock(), &SeededRng::new(2)).unwrap();
     fs::copy(theirs.join("ca.key"), ours.join("ca.key")).unwrap();
-    assert_matches!(Authority::open(&ours), Err(CertsError::KeyMismatch { .. }));
+    assert_matches!(
+        Authority::open(&ours).err(),
+        Some(CertsError::KeyMismatch { .. })
+    );
 }
 
 #[test]
@@ -217,7 +220,7 @@ fn leaf_in_place_of_the_authority_is_refused() {
     fs::write(&key, &issued.key_pem).unwrap();
     fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
     let opened = Authority::open(folder.path());
-    assert_matches!(opened, Err(CertsError::NotAuthority { .. }));
+    assert_matches!(opened.err(), Some(CertsError::NotAuthority { .. }));
 }
 
 proptest::proptest! {
