@@ -8,7 +8,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Recorded, decode, items, number};
+use super::call::{Recorded, decode, number};
 use super::session::{Session, command, multi};
 use super::{Shared, Traffic};
 
@@ -58,11 +58,10 @@ impl Traffic for Fresh {
             let ballast = "x".repeat(if has_ballast { bytes } else { 1 });
             let set = vec!["SET".to_owned(), "@fresh/ballast".to_owned(), ballast];
             let commands = multi([set, command("INCR @fresh/count")]);
-            let count = |reply: &Reply| number::<u64>(items(reply)?.get(1)?);
+            let count = |reply: &Reply| number::<u64>(reply.items()?.get(1)?);
             if session
-                .call(Request::Increment, &commands, count)
+                .ask(Request::Increment, &commands, count)
                 .await
-                .done()
                 .is_some()
             {
                 join_all(readers.iter_mut().map(read)).await;
@@ -113,7 +112,6 @@ async fn read(session: &mut Session) -> Option<u64> {
         reply => number(reply),
     };
     session
-        .call(Request::Read, &[command("GET @fresh/count")], count)
+        .ask(Request::Read, &[command("GET @fresh/count")], count)
         .await
-        .done()
 }

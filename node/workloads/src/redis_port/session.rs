@@ -12,7 +12,7 @@ use kelp_wire::NodeId;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
-use super::call::{Outcome, items};
+use super::call::Outcome;
 use crate::Env;
 use crate::pace::Pace;
 use crate::process::TIMEOUT;
@@ -130,6 +130,16 @@ impl Session {
     /// The node of the open connection.
     pub(super) fn node(&self) -> Option<NodeId> {
         self.link.as_ref().map(|link| link.node)
+    }
+
+    /// Like [`Self::call`], for a caller that needs only the reply.
+    pub(super) async fn ask<T: Serialize>(
+        &mut self,
+        request: impl Serialize,
+        commands: &[Command],
+        parse: impl FnOnce(&Reply) -> Option<T>,
+    ) -> Option<T> {
+        self.call(request, commands, parse).await.done()
     }
 
     /// Like [`Self::call_uncounted`], and a reply counts as progress of the cluster.
@@ -273,7 +283,7 @@ impl Session {
                 Some(text) => return unexplained(text),
                 None => {}
             }
-            if let Some(text) = items(reply).and_then(|all| all.iter().find_map(error)) {
+            if let Some(text) = reply.items().and_then(|all| all.iter().find_map(error)) {
                 return unexplained(text);
             }
         }

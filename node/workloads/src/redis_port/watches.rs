@@ -10,7 +10,7 @@ use kelp_history::{Anomaly, Finding};
 use kelp_redis::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
+use super::call::{Call, Id, Recorded, damaged, number, numbers, padded, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
 use crate::WatchLoss;
@@ -83,9 +83,8 @@ impl Traffic for Watches {
     async fn last_read(_: &Shared<Self>, session: &mut Session) -> Option<()> {
         let read = [command("LRANGE @watch/journal 0 -1")];
         session
-            .call(Request::Journal, &read, numbers)
+            .ask(Request::Journal, &read, numbers)
             .await
-            .done()
             .map(drop)
     }
 
@@ -156,7 +155,7 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
             },
             None => ExecReply::Null,
         }),
-        reply => number(items(reply)?.get(1)?).map(ExecReply::Length),
+        reply => number(reply.items()?.get(1)?).map(ExecReply::Length),
     };
     let request = Request::Exec {
         id,
@@ -164,11 +163,7 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
         removes,
         watch,
     };
-    session
-        .call(request, &commands, parse)
-        .await
-        .done()
-        .map(drop)
+    session.ask(request, &commands, parse).await.map(drop)
 }
 
 fn write(session: &Session, key: usize, id: Id) -> Command {
