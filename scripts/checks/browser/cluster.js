@@ -1,16 +1,16 @@
-// A `kelp dev` in a temporary directory, and the clients that check it apart from the page.
+// A cluster of scripts/checks/support/start-cluster in a temporary directory, and the clients that check it apart from the page.
 "use strict";
 
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
-const net = require("node:net");
 const os = require("node:os");
 const path = require("node:path");
+const readline = require("node:readline");
 const { promisify } = require("node:util");
 
-const { until } = require("./until");
+const HARNESS = path.join(__dirname, "../support/start-cluster");
 
 async function run(program, args, input) {
   const running = promisify(execFile)(program, args, { encoding: "latin1" });
@@ -18,49 +18,41 @@ async function run(program, args, input) {
   return (await running).stdout.replace(/\n$/, "");
 }
 
-/** Ports that are free on 127.0.0.1 now. */
-async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => net.createServer().listen(0, "127.0.0.1"));
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return ports;
-}
-
 class Cluster {
-  output = "";
-
   constructor(program) {
-    this.program = program;
-    this.directory = fs.mkdtempSync(path.join(os.tmpdir(), "kelp-console-"));
+    this.program = path.resolve(program);
+    this.parent = fs.mkdtempSync(path.join(os.tmpdir(), "kelp-console-"));
+    this.directory = path.join(this.parent, "cluster");
   }
 
+  /** Starts `kelp dev`, or with `--hosts` a node on each. Returns the nodes when they are ready. */
   async start(...options) {
-    const ports = options.includes("--base-port") ? [] : ["--base-port", "0"];
-    this.process = spawn(this.program, ["dev", ...ports, "--dir", this.directory, ...options]);
-    this.process.on("error", (error) => (this.output += error.message));
-    this.exited = new Promise((resolve) => this.process.once("close", resolve));
-    for (const stream of [this.process.stdout, this.process.stderr]) {
-      stream.on("data", (data) => (this.output += data));
-    }
-    [, this.console] = await until("the address of the console", () => {
-      assert.equal(this.process.exitCode, null, "kelp dev has exited");
-      return this.output.match(/^console +(http:\S+)\s/m);
-    });
+    const args = ["serve", this.program, "--dir", this.directory, ...options];
+    this.harness = spawn(HARNESS, args, { stdio: ["pipe", "pipe", "inherit"] });
+    this.exited = once(this.harness, "close");
+    for await (const line of readline.createInterface(this.harness.stdout)) return JSON.parse(line);
+    assert.fail("the cluster has not started");
   }
 
   /** Ends `kelp dev`, and starts it in the same directory. */
   async restart(...options) {
-    this.process.kill("SIGTERM");
+    this.harness.stdin.end();
     await this.exited;
-    this.output = "";
     await this.start(...options);
   }
 
   async stop() {
-    this.process.kill("SIGTERM");
+    this.harness.stdin.end();
     await this.exited;
-    fs.rmSync(this.directory, { recursive: true, force: true });
+    fs.rmSync(this.parent, { recursive: true, force: true });
+  }
+
+  get output() {
+    return fs.readFileSync(`${this.directory}.log`, "utf8");
+  }
+
+  get console() {
+    return this.output.match(/^console +(http:\S+)\s/m)[1];
   }
 
   get nodes() {
@@ -94,4 +86,4 @@ class Cluster {
   }
 }
 
-module.exports = { Cluster, freePorts };
+module.exports = { Cluster };

@@ -1,7 +1,7 @@
 // Records the metrics of three nodes under load, while the leader is killed and started again.
 //
 // Arguments: the repository, the folder of the recording, the kelp binary. The folder gets the
-// data of Prometheus and, last, `times.json`.
+// data of Prometheus and, last, `times.json`. It runs under scripts/checks/support/start-cluster.
 
 import { execFile } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { startLoad } from "./load.mjs";
-import { start, startPrometheus } from "./processes.mjs";
+import { startPrometheus } from "./processes.mjs";
 
 /** The phases, in seconds. The node is down long enough for KelpNodeDown to fire. */
 const SECONDS = { warmUp: 45, healthy: 135, down: 60, recovered: 105 };
@@ -19,16 +19,12 @@ const SECONDS = { warmUp: 45, healthy: 135, down: 60, recovered: 105 };
 const TARGETS = ["127.0.0.1:4802", "127.0.0.1:4812", "127.0.0.1:4822"];
 
 const [root, recording, kelp] = process.argv.slice(2);
-const directory = join(recording, "cluster");
+const directory = process.env.CLUSTER_DIR;
 
-// The caller's variables could point the commands at another cluster.
-for (const name of Object.keys(process.env)) {
-    if (name.startsWith("KELP_")) delete process.env[name];
-}
 rmSync(recording, { recursive: true, force: true });
 mkdirSync(recording, { recursive: true });
 
-const { cluster, nodes } = await startCluster();
+const { nodes } = JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"));
 const prometheus = await startPrometheus(recording, configure(nodes));
 const load = startLoad(kelp, nodes, join(recording, "bench.log"));
 const from = await phase("warmUp");
@@ -43,8 +39,6 @@ const to = await phase("recovered");
 prometheus.check();
 await prometheus.stop();
 await load.stop();
-await cluster.stop();
-rmSync(directory, { recursive: true });
 writeFileSync(join(recording, "times.json"), JSON.stringify({ from, outage, to }));
 
 async function run(...args) {
@@ -55,17 +49,7 @@ async function run(...args) {
 async function phase(name) {
     console.log(`recording: ${name}, ${SECONDS[name]} s`);
     await sleep(SECONDS[name] * 1000);
-    cluster.check();
     return Date.now();
-}
-
-async function startCluster() {
-    const log = join(recording, "cluster.log");
-    const args = ["dev", "--base-port", "0", "--dir", directory];
-    const cluster = start(kelp, args, log, { KELP_TELEMETRY: "local" });
-    await cluster.ready(() => /^ready/m.test(readFileSync(log, "utf8")));
-    const { nodes } = JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"));
-    return { cluster, nodes };
 }
 
 /** Copies the shipped configuration and rules, and changes only the ports of the targets. */

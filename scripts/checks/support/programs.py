@@ -2,26 +2,31 @@
 
 import contextlib
 import os
+import resource
 import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from typing import TypeVar
 
 ROOT = Path(__file__).resolve().parents[3]
 # Far more than any step takes, also on a busy machine.
 WAIT_SECONDS_MAX = 120
 
 Command = Sequence[str | Path]
+Found = TypeVar("Found")
 
 
-def wait_for(what: str, holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not holds():
+def wait_for(what: str, probe: Callable[[], Found | None], seconds_max: float = WAIT_SECONDS_MAX) -> Found:
+    """Returns the first result that is true."""
+    deadline = time.monotonic() + seconds_max
+    while not (found := probe()):
         if time.monotonic() > deadline:
             sys.exit(f"timed out waiting for {what}")
         time.sleep(0.05)
+    return found
 
 
 def require(holds: object, what: str) -> None:
@@ -42,22 +47,26 @@ def output(command: Command, variables: dict[str, str] | None = None, text: str 
 
 
 @contextlib.contextmanager
-def running(command: Command, log: Path, variables: dict[str, str], is_read: bool = False) -> Iterator[subprocess.Popen[str]]:
+def running(command: Command, log: Path, variables: dict[str, str] | None = None, is_read: bool = False) -> Iterator[subprocess.Popen[str]]:
     """Kills the program at the end, and shows its log after a failure. With `is_read`, its output is a pipe."""
     with (
         log.open("w") as errors,
         subprocess.Popen(
-            command, stdout=subprocess.PIPE if is_read else errors, stderr=errors, text=True, env=os.environ | variables
+            command, stdout=subprocess.PIPE if is_read else errors, stderr=errors, text=True, env=os.environ | (variables or {})
         ) as process,
     ):
         try:
             yield process
         except BaseException:
-            print(f"{log.name}:", *log.read_text().splitlines()[-10:], sep="\n", file=sys.stderr)
+            show_log(log)
             raise
         finally:
             # The nodes of `kelp dev` end with it.
             process.kill()
+
+
+def show_log(log: Path) -> None:
+    print(f"{log}:", *log.read_text(errors="replace").splitlines()[-10:], sep="\n", file=sys.stderr)
 
 
 def from_conda(name: str, *packages: str) -> Path:
@@ -86,6 +95,11 @@ def enter_own_network() -> None:
     output(["ip", "link", "set", "lo", "up"])
 
 
-def listens(port: int) -> bool:
+def allow_many_files() -> None:
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+
+
+def listens(port: int, host: str = "127.0.0.1") -> bool:
     with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+        return probe.connect_ex((host, port)) == 0

@@ -2,68 +2,42 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { execFile, spawn } = require("node:child_process");
+const { execFile } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const https = require("node:https");
-const os = require("node:os");
 const path = require("node:path");
 const { promisify } = require("node:util");
 
 const { HOSTS } = require("../browser");
-const { freePorts } = require("../cluster");
+const { Cluster } = require("../cluster");
 
 const EXPECTED = /status of 40[13]|net::ERR_/;
 
 /** The nodes n1 to n3, and the bundles of the clients `admin` and `billing`. */
-class Hosts {
-  processes = [];
-
-  constructor(program) {
-    this.program = path.resolve(program);
-    this.cwd = fs.mkdtempSync(path.join(os.tmpdir(), "kelp-console-"));
-  }
-
+class Hosts extends Cluster {
   async kelp(...args) {
-    return (await promisify(execFile)(this.program, args, { cwd: this.cwd })).stdout.trim();
+    return (await promisify(execFile)(this.program, args, { cwd: this.directory })).stdout.trim();
   }
 
   admin(...args) {
-    const endpoint = `${HOSTS[0]}:${this.ports.client}`;
-    return this.kelp("--certs", "admin", "--endpoints", endpoint, "--timeout", "60s", ...args);
+    return this.kelp("--certs", "admin", "--endpoints", this.members[0].client, "--timeout", "60s", ...args);
   }
 
   file(name) {
-    return fs.readFileSync(path.join(this.cwd, name));
+    return fs.readFileSync(path.join(this.directory, name));
   }
 
   async start() {
-    const [client, peer, http] = await freePorts(3);
-    this.ports = { client, peer, http };
-    this.origins = HOSTS.map((host) => `https://${host}:${http}`);
-    await this.kelp("certs", "init", "--ca-dir", "ca");
-    const issue = (out, ...args) => this.kelp("certs", "issue", "--ca-dir", "ca", "--out", out, ...args);
-    for (const name of ["admin", "billing"]) await issue(name, "--client", name);
-    const members = HOSTS.flatMap((host, index) => ["--member",
-      `id=${index + 1},peer=${host}:${peer},client=${host}:${client},http=${host}:${http}`]);
-    for (const [index, host] of HOSTS.entries()) {
-      const name = `n${index + 1}`;
-      await issue(name, "--node", String(index + 1), "--host", host);
-      const listen = Object.entries(this.ports).flatMap(([use, port]) => [`--${use}`, `${host}:${port}`]);
-      const args = ["start", "--dir", `${name}-data`, "--certs", name, "--auth", ...listen, ...members];
-      const child = spawn(this.program, args, { cwd: this.cwd, stdio: "ignore" });
-      this.processes.push({ child, exited: once(child, "close") });
+    this.members = await super.start("--hosts", HOSTS.join(), "--auth");
+    this.origins = this.members.map((node) => `https://${node.http}`);
+    for (const name of ["admin", "billing"]) {
+      await this.kelp("certs", "issue", "--ca-dir", "authority", "--client", name, "--out", name);
     }
   }
 
-  async kill(index) {
-    this.processes[index].child.kill("SIGKILL");
-    await this.processes[index].exited;
-  }
-
-  async stop() {
-    await Promise.all(this.processes.map((_, index) => this.kill(index)));
-    fs.rmSync(this.cwd, { recursive: true, force: true });
+  kill(index) {
+    process.kill(this.members[index].pid, "SIGKILL");
   }
 }
 
@@ -102,16 +76,16 @@ async function followLinks(hosts, browser) {
 
   // The browser of this check accepts any certificate, so another client verifies the link's.
   const href = await tab.role("link", "Console of n2").getAttribute("href");
-  const request = https.get(href, { ca: hosts.file("ca/ca.crt"), agent: false });
+  const request = https.get(href, { ca: hosts.file("authority/ca.crt"), agent: false });
   assert.equal((await once(request, "response"))[0].resume().statusCode, 200);
   await tab.click("Console of n2", "link");
   await tab.page.waitForURL(`${hosts.origins[1]}/`);
   await logIn(tab, "ann", password);
   await tab.sees("#figures", "View ofn2");
 
-  await hosts.kill(0);
+  hosts.kill(0);
   await tab.sees("#nodes .pill", "Down");
-  await hosts.kill(1);
+  hosts.kill(1);
   await tab.sees("h1", "No answer");
   assert.deepEqual(await tab.page.locator("#offline a").allTextContents(),
     ["Open n3", "Open n1 (was down)"]);

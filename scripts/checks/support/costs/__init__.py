@@ -1,1 +1,1 @@
-"""The cases and the data of `command-costs`."""
+"""The parts of scripts/checks/costs."""

@@ -3,10 +3,9 @@
 import contextlib
 from collections.abc import Iterator
 
-from support.cluster import dev_cluster
-from support.programs import output, wait_for
+from support.cluster import SMALL_NODE, Nodes, address, dev_cluster, metric
+from support.programs import wait_for
 from support.shards import load
-from support.shards.nodes import MEMORY, Cluster, address, metric
 
 # The twin has the ports of these ids, which no split reaches.
 TWIN_NODES = [41, 42, 43]
@@ -15,22 +14,22 @@ TURN_COUNT = 5
 
 
 def wait_for_compaction(nodes: list[int]) -> None:
-    wait_for("compaction", lambda: not any(metric(node, "kelp_storage_compaction_debt_bytes") for node in nodes))
+    wait_for("compaction", lambda: not any(metric(address(node, "http"), "kelp_storage_compaction_debt_bytes") for node in nodes))
 
 
 def table_bytes(nodes: list[int]) -> float:
     """Those of the fullest node, once no compaction is due."""
     wait_for_compaction(nodes)
-    return max(metric(node, "kelp_storage_level_bytes") for node in nodes)
+    return max(metric(address(node, "http"), "kelp_storage_level_bytes") for node in nodes)
 
 
 @contextlib.contextmanager
-def twin_of(cluster: Cluster, keys: range) -> Iterator[None]:
+def twin_of(cluster: Nodes, keys: range) -> Iterator[None]:
     """Runs three nodes with the options and keys that `cluster` had before its first split."""
     client = address(TWIN_NODES[0], "client")
     ports = ["--resp-port", "0", "--base-port", client.split(":")[1], "--resp-cluster-port", TWIN_SEED.split(":")[1]]
-    with dev_cluster(cluster.program, cluster.folder / "twin", *ports, KELP_MEMORY=MEMORY, KELP_WORKERS="1"):
-        output([cluster.program, "--endpoints", client, "shard", "enable"])
+    with dev_cluster(cluster.program, *ports, variables=SMALL_NODE) as twin:
+        twin.kelp("shard", "enable")
         wait_for("slots on each node of the twin", lambda: len(set(load.owners(TWIN_SEED).values())) == len(TWIN_NODES))
         load.for_keys(TWIN_SEED, keys, load.write_keys)
         wait_for_compaction(TWIN_NODES)
@@ -39,13 +38,13 @@ def twin_of(cluster: Cluster, keys: range) -> Iterator[None]:
 
 def overwrite(nodes: list[int], seed: str, keys: range) -> list[float]:
     """Returns the processor seconds of each node, including the compaction that the writes cause."""
-    before = {node: metric(node, "kelp_node_cpu_seconds_total") for node in nodes}
+    before = {node: metric(address(node, "http"), "kelp_node_cpu_seconds_total") for node in nodes}
     load.for_keys(seed, keys, load.write_keys)
     wait_for_compaction(nodes)
-    return [metric(node, "kelp_node_cpu_seconds_total") - before[node] for node in nodes]
+    return [metric(address(node, "http"), "kelp_node_cpu_seconds_total") - before[node] for node in nodes]
 
 
-def seconds_per_write(cluster: Cluster, seed: str, keys: range) -> list[float]:
+def seconds_per_write(cluster: Nodes, seed: str, keys: range) -> list[float]:
     """Overwrites all keys in the twin and in `cluster`. The turns are summed, because only some have a compaction."""
     sides = [(TWIN_NODES, TWIN_SEED), (cluster.members(), seed)]
     size = len(keys) // TURN_COUNT

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Measures what a job costs whose worker waits on the pusher's node. docs/benchmarks/redis.md has the method."""
 
 import argparse
 import contextlib
-import resource
 import selectors
 import statistics
-import tempfile
 import time
-from pathlib import Path
 
 from support.cluster import dev_cluster
-from support.programs import require, wait_for
+from support.programs import allow_many_files, require, wait_for
 from support.resp import Connection, Words
 
 JOB = b"j" * 100
@@ -84,20 +80,12 @@ def stream_costs(address: str) -> list[float]:
     return [statistics.median(seconds) for seconds in zip(*rounds, strict=True)]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kelp", help="the program")
-    program = parser.parse_args().kelp
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+def main(arguments: argparse.Namespace) -> None:
+    allow_many_files()
     print("| Nodes | LPUSH | LPUSH to delivery | Ratio | XADD, 10 consumers | XADD, 1,000 consumers | Ratio |")
     print("|---:" * 7 + "|")
     for nodes in ("1", "3"):
-        with tempfile.TemporaryDirectory() as folder, dev_cluster(program, Path(folder, "cluster"), "--nodes", nodes) as cluster:
+        with dev_cluster(arguments.program, "--nodes", nodes) as cluster:
             address = f"127.0.0.1:{cluster.ports[0]}"
             pairs = (latencies(address), stream_costs(address))
         print(f"| {nodes} |", *(f"{base * 1e6:,.0f} | {own * 1e6:,.0f} | {own / base:.2f} |" for base, own in pairs))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Measures the processor time of each data command in Kelp and in Valkey, at two sizes and after turnover.
 
 It prints a table, and marks the costs that grow. It fails if a data command has no case, or if a case gets an error.
-docs/benchmarks/commands.md has the method. Needs Linux.
+docs/benchmarks/commands.md has the method. Needs Linux, and micromamba or a valkey-server.
 """
 
 import argparse
@@ -11,23 +10,24 @@ import os
 import random
 import re
 import sys
-import tempfile
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from support.cluster import node_files
+from support.cluster import address, single_nodes
 from support.costs.cases import LEFT_OUT, Case, read_cases
 from support.costs.data import State, fill
-from support.programs import from_conda, listens, require, running, wait_for
+from support.programs import require
 from support.resp import Connection, ErrorReply, Words
+from support.servers import installed, real_server
 
 # The second state of a pair is compared with the first. The large size is above the limit of a hash in pages.
 PAIRS = {
     "size": (State("8,000", 8_000, 0), State("80,000", 80_000, 0)),
     "turnover": (State("200", 200, 0), State("200 after turnover", 200, 20_000)),
 }
+VALKEY_PORT = 4864
+VALKEY_OPTIONS = "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"
 VALKEY_FACTOR_MAX = 3
 GROWTH_MAX = 2
 
@@ -46,8 +46,8 @@ ERROR = re.compile(rb"\r\n-([A-Z]{3,} [^\r]*)")
 
 
 class Server:
-    def __init__(self, connection: Connection, process_id: int) -> None:
-        self.connection = connection
+    def __init__(self, resp: str, process_id: int) -> None:
+        self.connection = Connection(resp)
         # The result of clock_getcpuclockid(3), which Python lacks.
         self.clock = ~process_id << 3 | 2
         self.threads = f"/proc/{process_id}/task"
@@ -110,22 +110,6 @@ class Cost(NamedTuple):
         return self.kelp > GROWTH_MAX * other.kelp and self.kelp > VALKEY_FACTOR_MAX * (self.valkey or 0)
 
 
-def is_writable(port: int) -> bool:
-    with contextlib.suppress(ErrorReply, OSError), Connection(f"127.0.0.1:{port}") as connection:
-        return bool(connection.call("SADD", "ready", time.monotonic_ns()))
-    return False
-
-
-@contextlib.contextmanager
-def started(command: list[str], port: int, log: Path) -> Iterator[Server]:
-    require(not listens(port), f"port {port} is free")
-    with running(command, log, {}) as process:
-        wait_for(command[0], lambda: process.poll() is not None or is_writable(port))
-        require(process.poll() is None, f"{command[0]} starts")
-        with Connection(f"127.0.0.1:{port}") as connection:
-            yield Server(connection, process.pid)
-
-
 def measure(case: Case, state: State, kelp: Server, valkey: Server) -> Cost:
     choices, length, spent = random.Random(case.text), 1, 0.0
     own: list[float] = []
@@ -164,31 +148,22 @@ def report(cases: list[Case], costs: dict[State, list[Cost]]) -> None:
         print(f"| `{case.text}` |", " | ".join(str(column[at]) for column in costs.values()), f"| {', '.join(causes)} |")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path, metavar="KELP")
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("names", nargs="*", type=str.upper, metavar="COMMAND", help="measure only these, such as spop or xinfo")
     parser.add_argument("--valkey", type=Path, help="a valkey-server; by default, micromamba installs one")
-    parser.add_argument("--port", type=int, default=4860, help="the first of five free ports")
-    arguments = parser.parse_intermixed_args()
+
+
+def main(arguments: argparse.Namespace) -> None:
     every = read_cases()
     cases = [case for case in every if not arguments.names or case.command in arguments.names]
     for name in arguments.names:
         require(any(case.command == name for case in cases), f"{name} has a case")
-    program, port = arguments.program.resolve(), arguments.port
-    valkey_program = arguments.valkey or from_conda("valkey-server-9", "valkey-server=9") / "valkey-server"
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        own = [str(program), "start", *node_files(program, folder / "ca", 1, folder / "data"), "--scrub-interval=off"]
-        offsets = {"resp": 0, "client": 1, "peer": 2, "join": 2, "http": 3}
-        own += [f"--{option}=127.0.0.1:{port + offset}" for option, offset in offsets.items()]
-        options = f"--bind 127.0.0.1 --port {port + 4} --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"
-        other = [str(valkey_program), "--dir", name, "--save", "", *options.split()]
-        with started(own, port, folder / "kelp.log") as kelp, started(other, port + 4, folder / "valkey.log") as valkey:
-            missing = kelp.data_commands().difference(LEFT_OUT, *(case.names() for case in every))
-            require(not missing, f"each data command has a case: {', '.join(sorted(missing))}")
-            report(cases, {state: measure_all(cases, state, kelp, valkey) for pair in PAIRS.values() for state in pair})
-
-
-if __name__ == "__main__":
-    main()
+    with (
+        single_nodes(arguments.program, [1]) as cluster,
+        real_server(arguments.valkey or installed("Valkey"), VALKEY_PORT, *VALKEY_OPTIONS.split()) as other,
+    ):
+        cluster.start_founders("--scrub-interval=off")
+        kelp, valkey = Server(address(1, "resp"), cluster.processes[1].pid), Server(f"127.0.0.1:{VALKEY_PORT}", other.pid)
+        missing = kelp.data_commands().difference(LEFT_OUT, *(case.names() for case in every))
+        require(not missing, f"each data command has a case: {', '.join(sorted(missing))}")
+        report(cases, {state: measure_all(cases, state, kelp, valkey) for pair in PAIRS.values() for state in pair})

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Counts the instructions that one node executes for a command on its Redis port, under callgrind.
 
-KELP must be within the budget of each row, or with a second program, within 1 % of that.
-docs/develop/transcripts.md has the method.
-Needs valgrind, redis-cli, and root for a network namespace and a high priority.
+KELP must be within the budget of each row, or with a second program, within one percent of that. Build both with the same profile.
+A row is the lowest of three rounds. `task` counts the connection's task, and repeats closely. `node` counts all threads without upkeep.
+Needs valgrind, and root for a network namespace and a high priority.
 """
 
 import argparse
@@ -12,26 +11,16 @@ import itertools
 import os
 import random
 import re
-import subprocess
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from support.cluster import node_files
-from support.programs import (
-    enter_own_network,
-    listens,
-    output,
-    require,
-    running,
-    wait_for,
-)
+from support.cluster import Nodes, address, single_nodes
+from support.programs import enter_own_network, output, require, wait_for
 from support.resp import Connection, Words
 
-PORT = 6379
-ADDRESS = f"127.0.0.1:{PORT}"
+ADDRESS = address(1, "resp")
 KEY_COUNT = 64
 MEMBER_COUNT = 100_000
 ROUND_COUNT = 3
@@ -174,12 +163,10 @@ def measure_case(case: Case, counter: Counter) -> Count:
     return Count(min(each.task for each in rounds), min(each.node for each in rounds), best.profile)
 
 
-@contextlib.contextmanager
-def serving(command: list[str], folder: Path) -> Iterator[subprocess.Popen[str]]:
-    with running(command, folder / "log", {"GLIBC_TUNABLES": TUNABLES}) as node:
-        wait_for("the node", lambda: listens(PORT) or node.poll() is not None)
-        wait_for("a write", lambda: output(["redis-cli", "-p", str(PORT), "kelp.once", str(node.pid), "del", "k"]) == "0\n")
-        yield node
+def start(cluster: Nodes, *tool: str) -> None:
+    options = "--workers 1 --memory 2GiB --resp-outage reconnect"
+    cluster.start(1, *options.split(), program=[*tool, cluster.program], variables={"GLIBC_TUNABLES": TUNABLES})
+    wait_for("a write", lambda: cluster.succeeds("redis", "kelp.once", str(cluster.processes[1].pid), "del", "k"))
 
 
 def fill(connection: Connection) -> None:
@@ -198,30 +185,25 @@ def is_idle(process_id: int) -> bool:
     return ticks() - before <= IDLE_TICKS_MAX
 
 
-def measure(program: Path, cases: list[Case]) -> list[Count]:
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        files = node_files(program, folder / "ca", 1, folder / "data")
-        options = f"--join 127.0.0.1:4801 --peer 127.0.0.1:4801 --resp {ADDRESS} --workers 1 --memory 2GiB --resp-outage reconnect"
-        command = [str(program), "start", *files, *options.split()]
+def measure(program: str, cases: list[Case]) -> list[Count]:
+    with single_nodes(program, [1]) as cluster:
         # Under valgrind, writing the data would take longer than all rows.
-        with serving(command, folder) as node:
-            with Connection(ADDRESS) as connection:
-                fill(connection)
-            # A backup flushes, so that the next start applies nothing again.
-            output([program, "backup", folder / "backup"])
-            node.terminate()
-            node.wait()
-        with serving([*VALGRIND.split(), f"--callgrind-out-file={folder}/counts", *command], folder) as node:
-            with Connection(ADDRESS) as connection:
-                # Under valgrind, every write would be slow.
-                connection.call("CONFIG", "SET", "slowlog-log-slower-than", 60_000_000)
-                # This starts the first count of all rows, during which each write is noted twice.
-                connection.call("INFO", "memory")
-            wait_for("the end of the count", lambda: is_idle(node.pid))
-            counter = Counter(node.pid, folder)
-            counter.order("instrumentation", "on")
-            return [measure_case(case, counter) for case in cases]
+        start(cluster)
+        with Connection(ADDRESS) as connection:
+            fill(connection)
+        # A backup flushes, so that the next start applies nothing again.
+        cluster.kelp("backup", cluster.folder / "backup")
+        cluster.stop(1)
+        start(cluster, *VALGRIND.split(), f"--callgrind-out-file={cluster.folder}/counts")
+        with Connection(ADDRESS) as connection:
+            # Under valgrind, every write would be slow.
+            connection.call("CONFIG", "SET", "slowlog-log-slower-than", 60_000_000)
+            # This starts the first count of all rows, during which each write is noted twice.
+            connection.call("INFO", "memory")
+        counter = Counter(cluster.processes[1].pid, cluster.folder)
+        wait_for("the end of the count", lambda: is_idle(counter.process_id))
+        counter.order("instrumentation", "on")
+        return [measure_case(case, counter) for case in cases]
 
 
 def report(case: Case, count: Count, other: Count | None, has_pgo: bool) -> bool:
@@ -235,26 +217,22 @@ def report(case: Case, count: Count, other: Count | None, has_pgo: bool) -> bool
     return added <= GROWTH_MAX * other.node
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path, metavar="KELP")
-    parser.add_argument("other", type=Path, nargs="?", metavar="KELP_TO_COMPARE")
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("other", type=os.path.abspath, nargs="?", metavar="KELP_TO_COMPARE")
     parser.add_argument("--pgo", action="store_true", help="KELP is from the check pgo, and must reach each budget itself")
     parser.add_argument("--rows", nargs="+", choices=[case.name for case in CASES], help="count only these")
     parser.add_argument("--profiles", type=Path, metavar="DIR", help="keep KELP's profile of each row here, for callgrind_annotate")
-    arguments = parser.parse_args()
+
+
+def main(arguments: argparse.Namespace) -> None:
     enter_own_network()
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     cases = [case for case in CASES if arguments.rows is None or case.name in arguments.rows]
-    counts = measure(arguments.program.resolve(), cases)
+    counts = measure(arguments.program, cases)
     if arguments.profiles:
         arguments.profiles.mkdir(parents=True, exist_ok=True)
         for case, count in zip(cases, counts, strict=True):
             (arguments.profiles / case.name).write_text(count.profile)
-    others = measure(arguments.other.resolve(), cases) if arguments.other else []
+    others = measure(arguments.other, cases) if arguments.other else []
     verdicts = [report(case, count, other, arguments.pgo) for case, count, other in itertools.zip_longest(cases, counts, others)]
     require(all(verdicts), "each command is within its limit")
-
-
-if __name__ == "__main__":
-    main()
