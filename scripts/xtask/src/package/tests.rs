@@ -1,4 +1,4 @@
-//! The decisions of packaging. `scripts/checks/packages` tests the packages themselves.
+//! The decisions of packaging. `scripts/checks/install` tests the packages themselves.
 
 use clap::Parser as _;
 

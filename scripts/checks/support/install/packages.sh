@@ -1,30 +1,12 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash disable=SC2154 # scripts/checks/install sets the variables.
 # Tests the files of `cargo xtask package` in a new Debian system that has neither Rust nor the repository, with the
-# commands of docs/operations/install.md and systemd.md. Needs root, a Debian mirror, and the packages mmdebstrap,
+# commands of docs/operations/install.md and systemd.md. Needs a Debian mirror, and the packages mmdebstrap,
 # systemd-container, binutils, openssh-client, prometheus, curl, openssl and python3.
 #
-#   scripts/checks/packages target/release/kelp
-#
-# The system boots under systemd-nspawn and has only a loopback network. The packages stay in target/packages, where
-# scripts/checks/containers and scripts/checks/production take the image and the archive from.
-set -Eeuo pipefail
+# The system boots under systemd-nspawn and has only a loopback network.
+need mmdebstrap systemd-nspawn objcopy promtool curl openssl python3
 
-if [[ ! -x ${1:-} ]]; then
-    echo "usage: scripts/checks/packages KELP" >&2
-    exit 2
-fi
-for program in mmdebstrap systemd-nspawn objcopy ssh-keygen promtool curl openssl python3; do
-    if ! command -v "$program" >/dev/null; then
-        echo "scripts/checks/packages: $program is missing; the packages are named in this file" >&2
-        exit 2
-    fi
-done
-binary=$(realpath "$1")
-if [[ ${2:-} != --inside ]]; then exec unshare --mount "$0" "$binary" --inside; fi
-cd "$(dirname "$0")/../.."
-
-work=$(mktemp -d)
-readonly packages=$PWD/target/packages root=$work/system
+readonly root=$work/system
 readonly home=$root/srv
 container= init= listener=
 
@@ -40,9 +22,6 @@ is() { [[ $(state "$1") == "$2" ]]; }
 ready() { beside curl --silent --fail http://127.0.0.1:4802/readyz >/dev/null; }
 started_again() { (($(state NRestarts) > $1)); }
 has_data() { [[ $(run kelp get greeting) == hello ]]; }
-# fails COMMAND...: unlike `!`, this ends the script.
-fails() { if "$@" &>/dev/null; then echo "did not fail: $*" >&2 && return 1; fi; }
-passed() { echo "$* ($SECONDS s)"; }
 
 # block PAGE TAG: the commands of the page's block with this tag.
 block() { sed -n "/^\`\`\`sh $2\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "docs/operations/$1.md" | grep .; }
@@ -51,15 +30,6 @@ follow() {
     local commands
     commands=$(block "$1" "$2")
     run bash -euo pipefail -c "$commands" &>"$work/last.log"
-}
-
-# until_true COMMAND...: repeats the command until it succeeds.
-until_true() {
-    local end=$((SECONDS + 60))
-    until "$@" 2>/dev/null; do
-        ((SECONDS < end)) || { echo "not so in time: $*" >&2; return 1; }
-        sleep 0.2
-    done
 }
 
 find_init() { init=$(pgrep --parent "$container" --exact systemd); }
@@ -83,16 +53,11 @@ finish() {
     fi
     [[ -z $listener ]] || kill "$listener" || true
     [[ -z $container ]] || shut_down
-    rm -rf --one-file-system "$work"
 }
 trap finish EXIT
-trap '((BASH_SUBSHELL > 0)) || echo "scripts/checks/packages: line $LINENO failed: $BASH_COMMAND" >&2' ERR
 
 check_files() {
     local verify symbols
-    ssh-keygen -q -t ed25519 -N '' -f "$work/key"
-    rm -rf "$packages"
-    cargo xtask package --binary "$binary" --sign "$work/key"
     (umask 077 && TZ=Asia/Tokyo cargo xtask package --binary "$binary" --out "$work/again" >/dev/null)
     diff "$packages/SHA256SUMS" "$work/again/SHA256SUMS"
     passed "a second run gives the same files"
@@ -100,7 +65,7 @@ check_files() {
     verify=$(block install verify)
     verifies() (cd "$work/again" && bash -euo pipefail -c "$verify")
     cp "$packages/SHA256SUMS.sig" "$work/again/"
-    cp "$work/key.pub" "$work/again/kelp.pub"
+    cp "$key.pub" "$work/again/kelp.pub"
     verifies &>"$work/last.log"
     (($(grep -c ': OK$' "$work/last.log") == 5))
     echo >>"$work/again/sbom.cdx.json"
@@ -133,7 +98,7 @@ create_system() {
     mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --include=systemd,libnss-systemd,man-db,bash-completion,zsh,fish \
         "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$root" </dev/null &>"$work/last.log"
     printf '127.0.0.1 localhost\n' >"$root/etc/hosts"
-    cp "$packages"/kelp{_*.deb,-*-linux.tar.gz} scripts/checks/program "$home/"
+    cp "$packages"/kelp{_*.deb,-*-linux.tar.gz} scripts/checks/support/install/program "$home/"
     boot
     fails run kelp --version
     passed "a new Debian system runs"

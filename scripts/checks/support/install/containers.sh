@@ -1,30 +1,12 @@
-#!/usr/bin/env bash
-# Builds deploy/container/Containerfile with the release binary and starts deploy/compose/compose.yaml. Checks that the
-# three containers serve requests, also with one down, and that Prometheus scrapes them. Needs root and, on Debian, the
-# packages docker.io, docker-compose, prometheus, redis-tools and busybox-static.
-#
-#   scripts/checks/containers [IMAGE]
-#
-# With the image archive of `cargo xtask package`, a node and the client then change to that image.
+# shellcheck shell=bash disable=SC2154 # scripts/checks/install sets the variables.
+# Builds deploy/container/Containerfile with the release binary and starts deploy/compose/compose.yaml. Checks that the three
+# containers serve requests, also with one down, and that Prometheus scrapes them. A node and the client then change to
+# the packaged image. Needs the packages docker.io, docker-compose, prometheus, redis-tools and busybox-static.
 #
 # No image is pulled: the base and Prometheus images are built from local binaries and their libraries. Grafana is left
 # out. A private Docker daemon runs in its own namespaces and exits with this script.
-set -euo pipefail
-packaged=${1:+$(realpath --canonicalize-existing "$1")}
-cd "$(dirname "$0")/../.."
+need dockerd docker-compose prometheus redis-cli busybox
 
-if [[ ${2:-} != --inside ]]; then
-    for program in dockerd docker-compose prometheus redis-cli busybox; do
-        if ! command -v "$program" >/dev/null; then
-            echo "scripts/checks/containers: $program is missing; the packages are named in this file" >&2
-            exit 2
-        fi
-    done
-    cargo build --quiet --release
-    exec unshare --net --mount "$0" "$packaged" --inside
-fi
-
-work=$(mktemp -d)
 export DOCKER_HOST=unix://$work/docker.sock DOCKER_BUILDKIT=1 COMPOSE_PROJECT_NAME=kelp-check
 # The client of the same package as the engine: it needs no plugin to build.
 docker=/usr/bin/docker
@@ -40,17 +22,6 @@ finish() {
     compose down --volumes --timeout 5 >/dev/null 2>&1 || true
     kill "$engine" 2>/dev/null && wait "$engine" || true
     umount --recursive --lazy "$work"/* 2>/dev/null || true
-    rm -rf "$work"
-}
-
-# until_true SECONDS COMMAND...: repeats the command until it succeeds.
-until_true() {
-    local end=$((SECONDS + $1))
-    shift
-    until "$@" >/dev/null 2>&1; do
-        ((SECONDS < end)) || { echo "not so in time: $*" >&2; return 1; }
-        sleep 0.3
-    done
 }
 
 # image TAG PROGRAM [ENTRYPOINT]: builds an image with a binary, its libraries and a shell.
@@ -92,7 +63,7 @@ dockerd --data-root "$work/data" --exec-root "$work/exec" --host "$DOCKER_HOST" 
     >"$work/dockerd.log" 2>&1 &
 engine=$!
 trap finish EXIT
-until_true 30 "$docker" version
+within 30 "$docker" version
 
 image kelp-check-base target/release/kelp
 image "$(grep -o 'prom/prometheus:.*' deploy/compose/compose.yaml)" "$(command -v prometheus)" "$(command -v prometheus)"
@@ -102,14 +73,14 @@ echo "image of $("$docker" image inspect --format '{{.Size}}' kelp) bytes"
 check_file
 
 compose up --detach --no-build n1 n2 n3 prometheus >/dev/null 2>&1
-for node in n1 n2 n3; do until_true 60 healthy "$node"; done
+for node in n1 n2 n3; do until_true healthy "$node"; done
 echo "three containers are healthy after $SECONDS s"
 kelp --endpoints n1:4800 put grown "in containers"
 [[ $(kelp --endpoints n2:4800 get grown) == "in containers" ]]
 app=$work/data/volumes/kelp-check_app-certificates/_data
 redis=(redis-cli --tls --cacert "$app/ca.crt" --cert "$app/client.crt" --key "$app/client.key" -h localhost -p 6381)
 [[ $("${redis[@]}" get grown) == "in containers" ]]
-until_true 30 scraped 3
+within 30 scraped 3
 scraper=$work/data/volumes/kelp-check_prometheus-certificates/_data
 [[ $(redis-cli --tls --cacert "$scraper/ca.crt" --cert "$scraper/client.crt" --key "$scraper/client.key" -h localhost -p 6381 get grown) == NOPERM* ]]
 [[ $(compose exec -T n1 kelp --certs /etc/kelp/certs user whoami -o raw) == admin ]]
@@ -119,13 +90,12 @@ follower=n$((leader % 3 + 1)) leader=n$leader
 kelp put grown "still"
 [[ $(kelp --endpoints "$follower:4800" get grown) == "still" ]]
 compose start "$leader" >/dev/null 2>&1
-until_true 60 healthy "$leader"
+until_true healthy "$leader"
 [[ $(kelp --endpoints "$leader:4800" get grown) == "still" ]]
 kelp status
 echo "two containers served while the leader was dead, and it is back after $SECONDS s"
 
-[[ -n $packaged ]] || exit 0
-tag=$("$docker" load --quiet --input "$packaged" | sed -n 's/^Loaded image: //p')
+tag=$("$docker" load --quiet --input "$packages"/kelp-*-image.tar.gz | sed -n 's/^Loaded image: //p')
 settings() {
     local field
     for field in User Env ExposedPorts Volumes StopSignal Healthcheck Entrypoint Cmd; do
@@ -140,7 +110,7 @@ bundle=kelp-check_n1-certificates:/etc/kelp/certs:ro
 "$docker" tag "$tag" kelp
 compose up --detach --no-build --no-deps "$leader" >/dev/null 2>&1
 [[ $("$docker" inspect --format '{{.Image}}' "kelp-check_${leader}_1") == $("$docker" inspect --format '{{.Id}}' "$tag") ]]
-for node in alone "$leader"; do until_true 60 healthy "$node"; done
+for node in alone "$leader"; do until_true healthy "$node"; done
 [[ $(kelp --endpoints "$leader:4800" get grown) == "still" ]]
 "$docker" rm --force kelp-check_alone_1 >/dev/null
 echo "the packaged image $tag serves, alone and in the cluster, after $SECONDS s"

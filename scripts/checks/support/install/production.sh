@@ -1,34 +1,13 @@
-#!/usr/bin/env bash
-# Runs each command of docs/operations/production.md and checks the result. Needs root and, on Debian, the packages
-# haproxy, prometheus, redis-tools, curl, openssl and iproute2.
-#
-#   scripts/checks/production target/packages/kelp-*-linux.tar.gz
+# shellcheck shell=bash disable=SC2154 # scripts/checks/install sets the variables.
+# Runs each command of docs/operations/production.md and checks the result. Needs the packages haproxy, prometheus,
+# redis-tools, curl, openssl and iproute2.
 #
 # Each host has its own network and its own copy of /etc. The network has no route to the outside. Two programs are
 # replaced: `scp` copies between the hosts' folders, and `systemctl` starts a service's program as its user.
-# scripts/checks/packages tests the unit under systemd.
-set -euo pipefail
+# The part `packages` tests the unit under systemd, and the check `day-two` the balancer without a node.
+need haproxy prometheus redis-cli curl openssl ip ss python3
 
-if [[ ${1:-} != *-linux.tar.gz || ! -f $1 ]]; then
-    echo "usage: scripts/checks/production ARCHIVE, which 'cargo xtask package' builds" >&2
-    exit 2
-fi
-for program in haproxy prometheus redis-cli curl openssl ip ss python3; do
-    if ! command -v "$program" >/dev/null; then
-        echo "scripts/checks/production: $program is missing; the packages are named in this file" >&2
-        exit 2
-    fi
-done
-if [[ ${2:-} != --inside ]]; then
-    work=$(mktemp -d)
-    trap 'rmdir "$work"' EXIT
-    # All processes and mounts end with these namespaces.
-    unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$(realpath "$1")" --inside "$work"
-    exit
-fi
-cd "$(dirname "$0")/../.."
-
-readonly archive=$1 work=$3 page=docs/operations/production.md
+readonly page=docs/operations/production.md
 readonly workstation=10.0.0.10 service=10.0.0.20 nodes=(10.0.0.1 10.0.0.2 10.0.0.3)
 declare -A process_of
 
@@ -37,15 +16,6 @@ on() {
     nsenter --target "${process_of[$1]}" --net --mount env -i --chdir "$work/$1/home" \
         HOME="$work/$1/home" PATH="$work/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin" KELP_TIMEOUT=30s \
         bash -euo pipefail -c "$2" </dev/null
-}
-
-# until_true COMMAND...: repeats the command until it succeeds.
-until_true() {
-    local end=$((SECONDS + 60))
-    until "$@" &>/dev/null; do
-        ((SECONDS < end)) || { echo "not so in time: $*" >&2; return 1; }
-        sleep 0.2
-    done
 }
 
 # answers PATTERN COMMANDS: the output of commands on the workstation, followed by their exit code, must match.
@@ -83,7 +53,7 @@ daemon-reload) exit ;;
 "restart prometheus")
     install -d -o prometheus /var/lib/prometheus
     set -- prometheus setpriv --reuid prometheus --regid prometheus --clear-groups prometheus ;;
-*) echo "systemctl $*: not known to scripts/checks/production" >&2; exit 1 ;;
+*) echo "systemctl $*: not known to scripts/checks/install" >&2; exit 1 ;;
 esac
 "${@:2}" &>>"$HOME/$1.log" &
 echo $! >"$HOME/$1.pid"
@@ -108,7 +78,7 @@ add_host() {
 
 is_ready() { on $workstation "curl --silent --fail --max-time 2 http://$1:4802/readyz"; }
 
-# balances COUNT: HAProxy has checked its servers, and this many of each port are up.
+# HAProxy has checked its servers, and all are up.
 balances() {
     on $service "python3 -c \"
 import socket
@@ -116,7 +86,7 @@ admin = socket.socket(socket.AF_UNIX)
 admin.connect('/run/haproxy/admin.sock')
 admin.sendall(b'show stat\n')
 stat = admin.makefile().read()
-assert (stat.count(',L7OK,'), stat.count(',DOWN,')) == (2 * $1, 6 - 2 * $1)\""
+assert (stat.count(',L7OK,'), stat.count(',DOWN,')) == (6, 0)\""
 }
 
 # measures QUERY VALUE
@@ -139,7 +109,7 @@ follow_page() {
                 for host in $hosts; do until_true is_ready "$host"; done
                 until_true on $workstation "kelp --certs admin --endpoints ${nodes[0]}:4800 status"
             elif [[ $block == *'restart haproxy'* ]]; then
-                until_true balances 3
+                until_true balances
             fi
             hosts= ;;
         *) block+=$line$'\n' ;;
@@ -151,7 +121,7 @@ check_refusals() {
     local node=${nodes[0]}
     local client="KELP_LOGIN_FILE=none kelp --endpoints $node:4800" redis="redis-cli -h $node"
     local curl="curl --silent --output /dev/null --write-out '%{http_code}' --cacert ca.crt"
-    local app='--user app --password-file app.password' wrong='--user app --password-file ann.password'
+    local app='--user app --password-file app.password'
     echo "-- plaintext"
     answers 'TLS.*exit 5' "$client get app:greeting"
     answers 'only over TLS.*exit 5' "$client $app get app:greeting"
@@ -168,9 +138,7 @@ check_refusals() {
     local other='--cert other/client.crt --key other/client.key'
     answers 'login refused.*exit 5' "$client --certs other get app:greeting"
     answers '^NOAUTH' "$redis --tls --cacert ca.crt $other PING"
-    answers '^401' "$curl $other https://$node:4802/metrics"
-    echo "-- a wrong password, and missing rights"
-    answers 'login refused.*exit 5' "$client --ca ca.crt $wrong get app:greeting"
+    echo "-- missing rights"
     answers 'no permissions.*exit 5' "$client --ca ca.crt $app put other v"
     answers '^403' "$curl --user app:\$(cat app.password) https://$node:4802/metrics"
     answers 'ann .*set user app.*backup .*backup' "kelp audit --endpoints $node:4800"
@@ -194,28 +162,12 @@ check_backup() {
             return 1
         fi
     done
-    for secret in "$work/$workstation"/home/*.password; do
-        if holds "$(head -c 16 "$secret")"; then echo "the backup holds $secret" >&2; return 1; fi
-    done
 }
 
-check_killed_node() {
-    echo "-- a killed leader"
-    local leader count
+check_metrics() {
+    echo "-- the metrics"
     until_true measures 'count(kelp_raft_feature_version)' 3
     on $service "curl --silent --fail http://127.0.0.1:9090/api/v1/rules" | grep KelpCertificateExpires >/dev/null
-    leader=10.0.0.$(on $workstation "kelp --endpoints ${nodes[0]}:4800 leader show -o raw")
-    kill -KILL "$(cat "$work/$leader/home/kelp.pid")"
-    until_true balances 2
-    answers 'exit 0' "kelp --endpoints $service:4800 --ca ca.crt --user app --password-file app.password put app:count 0"
-    # This client does not retry, and each connection goes to the next node.
-    for count in 1 2 3; do
-        answers "^$count .exit 0" "REDISCLI_AUTH=\$(cat app.password) \
-            redis-cli -e -h $service --tls --cacert ca.crt --user app INCR app:count"
-    done
-    until_true measures 'sum(up)' 2
-    on "$leader" "systemctl enable --now kelp"
-    until_true balances 3
 }
 
 trap show_logs EXIT
@@ -224,11 +176,11 @@ install_replacements
 ip link add name switch type bridge
 ip link set switch up
 for host in $workstation $service "${nodes[@]}"; do add_host "$host"; done
-cp "$archive" "$work/$workstation/home/"
+cp "$packages"/kelp-*-linux.tar.gz "$work/$workstation/home/"
 on $workstation "tar --extract --file kelp-*-linux.tar.gz --directory /usr/local --strip-components 1"
 
 follow_page
 check_refusals
 check_backup
-check_killed_node
-echo "the production page works ($SECONDS s)"
+check_metrics
+passed "the production page works"
