@@ -1,4 +1,4 @@
-// A cluster of scripts/checks/support/start-cluster in a temporary directory, and the clients that check it apart from the page.
+// A cluster of the harness in a temporary directory, and the clients that check it apart from the page.
 "use strict";
 
 const assert = require("node:assert/strict");

@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { until } = require("./until");
 
 const PAGE_BYTES_MAX = 70_000;
-const LOADS = 7;
+const LOADS = process.argv.includes("--full") ? 7 : 1;
 
 exports["the page is small and shows the cluster"] = async (cluster, browser) => {
   const tab = await browser.open(cluster.console);

@@ -19,6 +19,7 @@ async function main() {
   const { values, positionals } = parseArgs({
     options: {
       screenshots: { type: "string" }, pictures: { type: "string" }, only: { type: "string", default: "" },
+      full: { type: "boolean" },
     },
     allowPositionals: true,
   });

@@ -72,7 +72,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("shards KELP [--small]", "Real nodes grow from 3 to 12 under load and kills"),
         script("simulator [SEEDS]", "Determinism, all scenarios, and seeds that the commit chooses"),
         script("upgrade KELP [OLD] [OPTIONS]", "A rolling upgrade under load, and the clients of the old release"),
-        script("verify KELP", "`kelp verify` on Redis, and on three hosts through a hook"),
+        script("verify KELP [--full]", "`kelp verify` on Redis, and on three hosts through a hook"),
     ],
 };
 
