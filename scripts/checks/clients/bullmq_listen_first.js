@@ -2,7 +2,7 @@
 //
 // BullMQ waits only until that connection is open. It then checks the job once, and misses the end of a job that
 // finishes between the check and the first `XREAD $`. That also happens on redis-server: see
-// docs/redis/compatibility.md.
+// docs/reference/redis.md.
 'use strict';
 
 const Module = require('node:module');

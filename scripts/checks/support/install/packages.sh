@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # scripts/checks/install sets the variables.
 # Tests the files of `cargo xtask package` in a new Debian system that has neither Rust nor the repository, with the
-# commands of docs/operations/install.md and systemd.md. Needs a Debian mirror, and the packages mmdebstrap,
-# systemd-container, binutils, openssh-client, prometheus, curl, openssl and python3.
+# commands of docs/operations/install.md and docs/reference/deployment.md. Needs a Debian mirror, and the packages
+# mmdebstrap, systemd-container, binutils, openssh-client, prometheus, curl, openssl and python3.
 #
 # The system boots under systemd-nspawn and has only a loopback network.
 need mmdebstrap systemd-nspawn objcopy promtool curl openssl python3
@@ -24,7 +24,7 @@ started_again() { (($(state NRestarts) > $1)); }
 has_data() { [[ $(run kelp get greeting) == hello ]]; }
 
 # block PAGE TAG: the commands of the page's block with this tag.
-block() { sed -n "/^\`\`\`sh $2\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "docs/operations/$1.md" | grep .; }
+block() { sed -n "/^\`\`\`sh $2\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "docs/$1.md" | grep .; }
 # follow PAGE TAG: runs them in the system.
 follow() {
     local commands
@@ -62,7 +62,7 @@ check_files() {
     diff "$packages/SHA256SUMS" "$work/again/SHA256SUMS"
     passed "a second run gives the same files"
 
-    verify=$(block install verify)
+    verify=$(block operations/install verify)
     verifies() (cd "$work/again" && bash -euo pipefail -c "$verify")
     cp "$packages/SHA256SUMS.sig" "$work/again/"
     cp "$key.pub" "$work/again/kelp.pub"
@@ -135,13 +135,13 @@ check_installed() {
 
 check_archive() {
     run find /usr/local ! -type d | sort >"$work/before"
-    follow install archive
+    follow operations/install archive
     check_installed /usr/local
-    follow systemd certificates
-    follow systemd service
+    follow reference/deployment certificates
+    follow reference/deployment service
     until_true ready
     run kelp put greeting hello
-    follow install remove-archive
+    follow operations/install remove-archive
     run find /usr/local ! -type d | sort | diff "$work/before" -
     is ActiveState inactive
     passed "the archive's service runs, and its removal leaves no file"
@@ -167,7 +167,7 @@ check_debian_package() {
     passed "the Debian package starts nothing by itself, and its service opens the data"
 
     process=$(state MainPID)
-    follow install debian
+    follow operations/install debian
     grep -q 'systemctl restart kelp' "$work/last.log"
     is MainPID "$process"
     [[ $(run readlink "/proc/$process/exe") == '/usr/bin/kelp (deleted)' ]]
@@ -182,12 +182,12 @@ check_debian_package() {
     [[ -x $root/usr/share/kelp/verify/ssh-faults.sh ]]
     passed "kelp verify as a plain user: $(tail -n 1 "$work/last.log")"
 
-    follow install remove-debian
+    follow operations/install remove-debian
     is ActiveState inactive
     fails run kelp --version
     run dpkg --purge kelp &>"$work/last.log"
     [[ ! -L $root/etc/systemd/system/multi-user.target.wants/kelp.service ]]
-    follow install debian
+    follow operations/install debian
     run systemctl enable --quiet kelp
     shut_down
     boot
@@ -262,7 +262,7 @@ check_data_directory() {
     [[ $(run kelp get written) == "on its own disk" ]]
     passed "a dynamic user's data disk stays in use"
 
-    follow systemd delete
+    follow reference/deployment delete
     [[ -z $(run ls -A /var/lib/private/kelp) ]]
     run umount /var/lib/kelp /var/lib/private/kelp
     run mount --bind /srv/data /var/lib/kelp
