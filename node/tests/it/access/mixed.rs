@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::*;
 
 /// Opens a port that answers as a release without the request does: it passes all bytes to the node at `target`,
-/// but misspells the field `access`, which the node then does not know either.
+/// but misspells the name of the request, which the node then does not know either.
 async fn older_port(target: String) -> String {
     let listener = TokioTransport.listen(([127, 0, 0, 1], 0).into()).await;
     let listener = listener.unwrap();
@@ -21,8 +21,12 @@ async fn older_port(target: String) -> String {
             tokio::spawn(async move {
                 let mut bytes = BytesMut::with_capacity(4096);
                 while requests.read_buf(&mut bytes).await.unwrap_or(0) > 0 {
-                    if let Some(at) = bytes.windows(6).position(|word| word == b"access") {
-                        bytes[at] = b'x';
+                    if let Some(at) = bytes
+                        .windows(12)
+                        .position(|word| word.starts_with(b"access"))
+                    {
+                        // After `access":{"` or `access":"`, this byte is within the name.
+                        bytes[at + 10] = b'?';
                     }
                     to_node.write_all(&bytes).await.unwrap();
                     bytes.clear();
