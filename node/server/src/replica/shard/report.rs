@@ -70,7 +70,8 @@ pub(crate) struct ShardReport {
     /// What it waits for after a recovery or a restore.
     pub(crate) rejoining: Option<String>,
     /// Those of [`Host::ports`].
-    pub(crate) ports: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ports: Option<Vec<String>>,
 }
 
 impl ShardReport {
@@ -80,8 +81,8 @@ impl ShardReport {
 
     /// Names the ports of `member` that this new node lacks, if there are any.
     pub(super) fn lack_of_ports(&self, member: &Self) -> Option<String> {
-        let mut lacking = member.ports.clone();
-        lacking.retain(|port| !self.ports.contains(port));
+        let (own, mut lacking) = (self.ports.as_ref()?, member.ports.clone()?);
+        lacking.retain(|port| !own.contains(port));
         let (node, member, names) = (self.node, member.node, lacking.join(" and "));
         (!lacking.is_empty())
             .then(|| format!("node {node} lacks the option {names}, which node {member} has"))
@@ -145,7 +146,7 @@ impl Shards {
         let is_silent = |node| answering.as_ref().is_some_and(|all| !all.contains(node));
         ShardReport {
             rejoining: self.rejoin_progress(),
-            ports: self.host.ports.clone(),
+            ports: Some(self.host.ports.clone()),
             node: status.node.get(),
             leader: status.leader.filter(|_| is_heard).map(NodeId::get),
             features: raft.features(),
