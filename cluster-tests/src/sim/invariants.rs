@@ -50,12 +50,14 @@ use super::Trace;
 use chains::Chains;
 use clocks::Clocks;
 pub(crate) use clocks::ShownClock;
-pub use committed::{CommittedEntry, CommittedLog};
+pub(crate) use committed::CommittedEntry;
+pub use committed::CommittedLog;
 use ids::Ids;
 use leaders::Leaders;
 pub(crate) use observed::Observed;
 use proposed::Proposed;
-pub use violation::{InvariantViolation, Mark, Order};
+pub use violation::InvariantViolation;
+pub(crate) use violation::{Mark, Order};
 use watched::Watched;
 
 /// The vote of a node that never voted; below every leader.
