@@ -116,11 +116,7 @@ impl Next {
 
     /// Runs `work` after all earlier commands and before all later ones.
     pub(super) fn alone(work: impl Future<Output = Self> + Send + 'static) -> Self {
-        Self::alone_boxed(Box::pin(work))
-    }
-
-    /// The part of `alone` that is compiled only once.
-    fn alone_boxed(work: BoxFuture<'static, Self>) -> Self {
+        let work = Box::pin(work);
         Self::in_turn(StartRule::Alone, |scheduler, meta| {
             scheduler.spawn_alone(meta, work);
             Self::Pending
