@@ -1,5 +1,5 @@
-# Alerts for clusters of Kelp. Each has a part in docs/operations/monitoring.md that says what to do, and tests
-# in ../tests. `critical` wants a person now; `warning` wants one today.
+# Alerts for clusters of Kelp. Each has a part in docs/operations/monitoring.md that says what to do.
+# `critical` wants a person now; `warning` wants one today.
 #
 # A job is a cluster. The names of jobs are expected to begin with "kelp". The external label `kelp_docs` of Prometheus
 # says where people read the pages of this repository.

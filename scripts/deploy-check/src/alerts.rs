@@ -1,20 +1,14 @@
-//! Checks that the alert rules and their tests are complete.
-//!
-//! Every alert needs a test in which it fires, one in which it does not, a severity and a runbook
-//! section. `promtool test rules` checks that the rules are correct.
+//! Reads the alert rules, and checks that each has a severity, texts and a runbook section.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::expressions;
 
-const RULES: &str = "deploy/prometheus/rules";
-
-const TESTS: &str = "deploy/prometheus/tests";
+const RULES: &str = "deploy/prometheus/rules/kelp.yml";
 
 /// The page that has a heading for each alert.
 const PAGE: &str = "docs/operations/monitoring.md";
@@ -49,39 +43,11 @@ struct Group {
     rules: Vec<Alert>,
 }
 
-#[derive(Deserialize)]
-struct TestFile {
-    tests: Vec<Test>,
-}
-
-#[derive(Deserialize)]
-struct Test {
-    alert_rule_test: Vec<AlertTest>,
-}
-
-#[derive(Deserialize)]
-struct AlertTest {
-    alertname: String,
-    #[serde(default)]
-    exp_alerts: Vec<IgnoredAny>,
-}
-
-/// Reads all rule files.
 pub(crate) fn read(root: &Path) -> Result<Alerts> {
-    let files: Vec<RuleFile> = read_all(&root.join(RULES))?;
-    let groups = files.into_iter().flat_map(|file| file.groups);
-    Ok(Alerts(groups.flat_map(|group| group.rules).collect()))
-}
-
-fn read_all<File: DeserializeOwned>(folder: &Path) -> Result<Vec<File>> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
-        let path = entry?.path();
-        let text = std::fs::read_to_string(&path)?;
-        let file = serde_saphyr::from_str(&text).with_context(|| path.display().to_string())?;
-        files.push(file);
-    }
-    Ok(files)
+    let text = std::fs::read_to_string(root.join(RULES)).context(RULES)?;
+    let file: RuleFile = serde_saphyr::from_str(&text).context(RULES)?;
+    let rules = file.groups.into_iter().flat_map(|group| group.rules);
+    Ok(Alerts(rules.collect()))
 }
 
 impl Alerts {
@@ -95,42 +61,24 @@ impl Alerts {
         alert.is_some_and(|alert| alert.expr.contains('['))
     }
 
-    /// All alerts, in the order of the files.
+    /// All alerts, in the order of the file.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Alert> {
         self.0.iter()
     }
 
-    /// Lists the missing tests, labels, annotations and runbook sections.
+    /// Lists the missing labels, annotations and runbook sections.
     pub(crate) fn faults(&self, root: &Path) -> Result<Vec<String>> {
         let page = std::fs::read_to_string(root.join(PAGE)).context(PAGE)?;
         let headings: BTreeSet<_> = page
             .lines()
             .filter_map(|line| line.strip_prefix("### "))
             .collect();
-        let tests: Vec<TestFile> = read_all(&root.join(TESTS))?;
-        let tests = tests.into_iter().flat_map(|file| file.tests);
-        let tests = tests.flat_map(|test| test.alert_rule_test);
-        let (mut firing, mut silent) = (BTreeSet::new(), BTreeSet::new());
-        for test in tests {
-            let of_kind = if test.exp_alerts.is_empty() {
-                &mut silent
-            } else {
-                &mut firing
-            };
-            of_kind.insert(test.alertname);
-        }
         let mut faults = Vec::new();
         for alert in &self.0 {
             let name = alert.name.as_str();
             let mut lacks = alert.lacks();
             if !headings.contains(name) {
                 lacks.push(format!("a heading in {PAGE}"));
-            }
-            if !firing.contains(name) {
-                lacks.push("a test in which it fires".to_owned());
-            }
-            if !silent.contains(name) {
-                lacks.push("a test in which it does not fire".to_owned());
             }
             faults.extend(lacks.into_iter().map(|what| format!("{name} lacks {what}")));
         }
@@ -145,6 +93,13 @@ impl Alerts {
 }
 
 impl Alert {
+    /// The labels whose values its texts show.
+    pub(crate) fn shown_labels(&self) -> impl Iterator<Item = &str> {
+        let texts = self.annotations.values();
+        let uses = texts.flat_map(|text| text.split("{{ $labels.").skip(1));
+        uses.filter_map(|rest| rest.split(' ').next())
+    }
+
     fn lacks(&self) -> Vec<String> {
         let mut lacks = Vec::new();
         let severity = self.labels.get("severity").map_or("", String::as_str);

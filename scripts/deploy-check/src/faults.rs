@@ -1,6 +1,6 @@
-//! Checks that each alert fires when its fault happens.
+//! Checks that each alert fires when its fault happens, with the labels that its texts show.
 //!
-//! The `alerts` binary of `cluster-tests` injects the faults and samples the nodes' metrics every
+//! `sim alerts` of `cluster-tests` injects the faults and samples the nodes' metrics every
 //! five seconds. `promtool` evaluates each rule, with its `for`, on those samples.
 
 use std::collections::BTreeMap;
@@ -115,9 +115,11 @@ fn test_of(alert: &Alert, rules: &Path, sampled: &Sampled) -> Result<Value> {
     // A pending alert does not count as silent.
     let any = format!("ALERTS{{alertname=\"{}\"}}", alert.name);
     let under_fault = sampled.interval_seconds * (sampled.count - sampled.fault_after) as u64;
+    let matchers = alert.shown_labels().map(|label| format!("{label}!=\"\""));
     let firing = format!(
-        "ALERTS{{alertname=\"{}\",alertstate=\"firing\"}}",
-        alert.name
+        "ALERTS{{alertname=\"{}\",alertstate=\"firing\",{}}}",
+        alert.name,
+        matchers.collect::<Vec<_>>().join(",")
     );
     let at = |count: usize| {
         format!(

@@ -2,7 +2,7 @@
 //!
 //! - `generate` turns the hand-written TOML dashboard definitions into Grafana JSON.
 //! - `dashboards` checks that the JSON is current and matches Grafana's schema, that queries parse,
-//!   and that every alert has a severity, a runbook section and tests. Given a program, it also loads
+//!   and that every alert has a severity and a runbook section. Given a program, it also loads
 //!   a cluster, kills its leader and runs every query against a real Prometheus.
 //! - `alerts` evaluates each alert on metrics recorded during its fault.
 
@@ -39,14 +39,14 @@ struct Arguments {
 enum Action {
     /// Generates the dashboards from the TOML files in `deploy/grafana`.
     Generate,
-    /// Checks dashboards, alert rules and their tests.
+    /// Checks dashboards and alert rules.
     Dashboards {
         /// A release build of `kelp`, to run every query on a cluster under load.
         kelp: Option<PathBuf>,
     },
     /// Evaluates each alert on metrics recorded during its fault.
     Alerts {
-        /// Output directory of the `alerts` binary.
+        /// Output directory of `sim alerts`.
         #[arg(long, default_value = "target/alerts")]
         folder: PathBuf,
         /// Alerts to check (default: all).
