@@ -2,8 +2,6 @@
 //!
 //! CI runs the same stages one by one, except `package`, which is among the checks before a release.
 
-mod quick;
-
 use std::fmt;
 use std::path::Path;
 use std::process::Command;
@@ -73,17 +71,12 @@ const STAGES: &[Stage] = &[
 /// A line of help for each check.
 pub(crate) fn list() -> String {
     let stages = scripts::list(STAGES.iter().map(|stage| (stage.name, stage.help)));
-    let quick = (
-        "quick [COMMIT]",
-        "Lints, and the tests of the changed crates and their dependents",
-    );
-    let (quick, others) = (scripts::list([quick].into_iter()), scripts::CHECKS.list());
-    format!("Without a name, all of these:\n{stages}\nOther checks:\n{quick}{others}")
+    let others = scripts::CHECKS.list();
+    format!("Without a name, all of these:\n{stages}\nOther checks:\n{others}")
 }
 
 pub(crate) fn run(words: &[String]) -> Result<()> {
     match words.first() {
-        Some(name) if name == "quick" => quick::run(&words[1..]),
         Some(name) if STAGES.iter().all(|stage| stage.name != name) => scripts::CHECKS.run(words),
         _ => run_stages(words),
     }
