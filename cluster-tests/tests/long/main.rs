@@ -8,13 +8,13 @@
 mod backups;
 mod driver;
 mod exit_codes;
-mod first_release;
 mod home;
 mod import_export;
 mod logs;
 mod lost_majority;
 mod moves;
 mod operators;
+mod output;
 mod quarantine;
 mod shards;
 mod signals;
