@@ -6,85 +6,38 @@
 //! versions of a package the last one in the input stays.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufWriter, Write};
+use std::io::{self, Read as _, Write as _};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context as _, Result, ensure};
 
-/// The field that names a package.
-const NAME_FIELD: &[u8] = b"Package: ";
-
-/// Converts standard input to standard output and says on standard error what it found.
-pub(crate) fn run() -> anyhow::Result<()> {
-    let index = Index::read(io::stdin().lock())?;
-    let mut output = BufWriter::new(io::stdout().lock());
-    index.write(&mut output)?;
-    output.flush().context("cannot write")?;
-    eprintln!(
-        "{} packages out of {} stanzas",
-        index.stanzas.len(),
-        index.stanza_count
-    );
+/// Converts standard input to standard output, and prints the number of packages on standard error.
+pub(crate) fn run() -> Result<()> {
+    let mut index = Vec::new();
+    let read = io::stdin().read_to_end(&mut index);
+    read.context("cannot read standard input")?;
+    let records = records(&index)?;
+    let written = io::stdout().write_all(records.concat().as_bytes());
+    written.context("cannot write")?;
+    eprintln!("{} packages", records.len());
     Ok(())
 }
 
-/// The stanzas by package name.
-#[derive(Debug, Default)]
-struct Index {
-    stanzas: BTreeMap<Vec<u8>, Vec<u8>>,
-    stanza_count: u64,
-}
-
-impl Index {
-    fn read(mut input: impl BufRead) -> anyhow::Result<Self> {
-        let mut index = Self::default();
-        let mut stanza = Vec::new();
-        let mut line = Vec::new();
-        let mut line_number: u64 = 0;
-        loop {
-            line.clear();
-            let count = input
-                .read_until(b'\n', &mut line)
-                .context("cannot read standard input")?;
-            line_number += 1;
-            let text = line.strip_suffix(b"\n").unwrap_or(&line);
-            if !text.is_empty() {
-                if !stanza.is_empty() {
-                    stanza.push(b'\n');
-                }
-                stanza.extend_from_slice(text);
-                continue;
-            }
-            if !stanza.is_empty() {
-                index
-                    .add(std::mem::take(&mut stanza))
-                    .with_context(|| format!("stanza before line {line_number}"))?;
-            }
-            if count == 0 {
-                ensure!(index.stanza_count > 0, "no stanza on standard input");
-                return Ok(index);
-            }
-        }
-    }
-
-    fn add(&mut self, stanza: Vec<u8>) -> anyhow::Result<()> {
+/// A line for each package of `index`.
+fn records(index: &[u8]) -> Result<Vec<String>> {
+    let lines: Vec<_> = index.split(|byte| *byte == b'\n').collect();
+    let stanzas = lines.split(|line| line.is_empty());
+    let mut records = BTreeMap::new();
+    for (stanza, number) in stanzas.filter(|stanza| !stanza.is_empty()).zip(1..) {
         let name = stanza
-            .split(|byte| *byte == b'\n')
-            .find_map(|line| line.strip_prefix(NAME_FIELD))
-            .context("no field 'Package: '")?
-            .to_vec();
-        ensure!(!name.is_empty(), "the package has no name");
-        self.stanza_count += 1;
-        self.stanzas.insert(name, stanza);
-        Ok(())
+            .iter()
+            .find_map(|line| line.strip_prefix(b"Package: "))
+            .filter(|name| !name.is_empty())
+            .with_context(|| format!("stanza {number} names no package"))?;
+        let text = escape(&stanza.join(&b'\n'));
+        records.insert(name, format!("{}\t{text}\n", escape(name)));
     }
-
-    fn write(&self, output: &mut impl Write) -> anyhow::Result<()> {
-        for (name, stanza) in &self.stanzas {
-            let line = format!("{}\t{}\n", escape(name), escape(stanza));
-            output.write_all(line.as_bytes()).context("cannot write")?;
-        }
-        Ok(())
-    }
+    ensure!(!records.is_empty(), "no stanza on standard input");
+    Ok(records.into_values().collect())
 }
 
 /// Bytes as the tsv format of `kelp import` and `kelp export` writes them.
