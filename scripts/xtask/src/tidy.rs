@@ -6,7 +6,6 @@
 
 mod invariants;
 mod layers;
-mod lexer;
 mod links;
 mod paths;
 mod profiles;

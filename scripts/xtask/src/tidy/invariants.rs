@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-use super::lexer;
 use super::rules::{Finding, function_name, is_test};
 
 /// The source to which the rule applies.
@@ -86,22 +85,21 @@ impl Checks {
                 is_marked = false;
             }
         }
-        let product = text.split("\nmod tests {").next().unwrap_or(text);
-        // Most files have neither a statement nor an assertion, and lexing them would take seconds.
-        let mut marks = ASSERTIONS.iter().chain(&["Invariant"]);
-        if !is_covered(path) || !marks.any(|mark| product.contains(mark)) {
+        if !is_covered(path) {
             return;
         }
+        let product = text.split("\nmod tests {").next().unwrap_or(text);
         let mut functions = Vec::new();
-        for line in lexer::lines(product) {
-            functions.extend(function_name(&line.code).map(|name| Function {
+        for line in product.lines() {
+            let code = line.split("//").next().unwrap_or(line);
+            functions.extend(function_name(code).map(|name| Function {
                 path: path.to_owned(),
                 name,
                 has_assertion: false,
             }));
             // A line without indentation is not in a body.
-            if let Some(function) = functions.last_mut().filter(|_| line.code.starts_with(' ')) {
-                function.has_assertion |= ASSERTIONS.iter().any(|it| line.code.contains(it));
+            if let Some(function) = functions.last_mut().filter(|_| code.starts_with(' ')) {
+                function.has_assertion |= ASSERTIONS.iter().any(|it| code.contains(it));
             }
         }
         self.functions.append(&mut functions);

@@ -5,7 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::lexer;
+use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
+
 use super::rules::is_test;
 
 /// The paths of one file, with their lines. Each member of a grouped import counts on its own.
@@ -15,14 +16,12 @@ pub(super) fn named_in(file: &Path, text: &str) -> Vec<(usize, PathBuf)> {
     let Some(root) = root.filter(|_| is_product) else {
         return Vec::new();
     };
-    let lines = lexer::lines(text);
     let mut reader = Reader {
-        tokens: &tokens(&lines),
         root,
-        module: module_of(file),
         named: Vec::new(),
     };
-    reader.block();
+    // The compiler reports a file that is not Rust.
+    reader.code(&module_of(file), text.parse().unwrap_or_default());
     reader.named
 }
 
@@ -39,124 +38,87 @@ pub(super) fn module_of(file: &Path) -> PathBuf {
 }
 
 struct Reader<'a> {
-    /// Those that are not read yet, with their lines.
-    tokens: &'a [(usize, &'a str)],
     root: &'a Path,
-    module: PathBuf,
     named: Vec<(usize, PathBuf)>,
 }
 
-impl<'a> Reader<'a> {
-    /// Reads up to the brace that closes the current block.
-    fn block(&mut self) {
+impl Reader<'_> {
+    /// Reads a file, or what stands between two brackets.
+    fn code(&mut self, module: &Path, code: TokenStream) {
+        use TokenTree::{Group, Ident};
+
+        let tokens = Vec::from_iter(code);
+        let mut rest = tokens.as_slice();
         loop {
-            let token = self.peek(0);
-            match token {
-                "" | "}" => return self.skip(1),
-                "{" => {
-                    self.skip(1);
-                    self.block();
+            rest = match rest {
+                [] => return,
+                [hash, Group(attribute), item @ ..]
+                    if is_sign(hash, '#') && is_for_tests(attribute) =>
+                {
+                    after_item(item)
                 }
-                "mod" if self.peek(2) == "{" => {
-                    self.module.push(self.peek(1));
-                    self.skip(3);
-                    self.block();
-                    self.module.pop();
+                [Ident(word), Ident(name), Group(body), after @ ..] if word == "mod" => {
+                    self.code(&module.join(name.to_string()), body.stream());
+                    after
                 }
-                "use" => {
-                    self.skip(1);
-                    self.import(self.module.clone());
+                [Ident(word), import @ ..] if word == "use" => self.path(module.into(), import),
+                [Ident(_), after @ ..] if after_colons(after).is_some() => {
+                    self.path(module.into(), rest)
                 }
-                _ if is_name(token) && self.peek(1) == "::" => {
-                    let found = self.path(self.module.clone());
-                    self.named.push(found);
+                [Group(group), after @ ..] => {
+                    self.code(module, group.stream());
+                    after
                 }
-                _ => self.skip(1),
-            }
-        }
-    }
-
-    fn import(&mut self, start: PathBuf) {
-        let (line, path) = self.path(start);
-        if self.take("{") {
-            while self.peek(0) != "}" {
-                self.import(path.clone());
-                if !self.take(",") {
-                    break;
-                }
-            }
-            return self.skip(1);
-        }
-        if self.take("as") {
-            self.skip(1);
-        }
-        self.named.push((line, path));
-    }
-
-    fn path(&mut self, mut path: PathBuf) -> (usize, PathBuf) {
-        let line = self.tokens.first().map_or(0, |(line, _)| *line);
-        loop {
-            match self.peek(0) {
-                "crate" => self.root.clone_into(&mut path),
-                "super" => _ = path.pop(),
-                "self" => {}
-                name if is_name(name) || name == "*" => path.push(name),
-                _ => break,
-            }
-            self.skip(1);
-            if !self.take("::") {
-                break;
-            }
-        }
-        (line, path)
-    }
-
-    /// Empty after the end.
-    fn peek(&self, ahead: usize) -> &'a str {
-        self.tokens.get(ahead).map_or("", |(_, token)| token)
-    }
-
-    fn take(&mut self, token: &str) -> bool {
-        let is_next = self.peek(0) == token;
-        self.skip(usize::from(is_next));
-        is_next
-    }
-
-    fn skip(&mut self, count: usize) {
-        self.tokens = self.tokens.get(count..).unwrap_or_default();
-    }
-}
-
-/// The words and signs of the code, without the items that only tests have.
-fn tokens(lines: &[lexer::Line]) -> Vec<(usize, &str)> {
-    let mut tokens = Vec::new();
-    let (mut is_test_item, mut depth) = (false, 0);
-    for (index, line) in lines.iter().enumerate() {
-        let mut rest = line.code.trim();
-        is_test_item |= rest.contains("#[cfg(test)]");
-        if is_test_item {
-            depth += rest.matches(['{', '(']).count();
-            depth = depth.saturating_sub(rest.matches(['}', ')']).count());
-            is_test_item = depth > 0 || !rest.ends_with([';', '}', ',']);
-            continue;
-        }
-        while let Some(first) = rest.chars().next() {
-            let length = match rest.find(|next| !is_of_name(next)) {
-                Some(0) if rest.starts_with("::") || rest.starts_with("->") => 2,
-                Some(0) => first.len_utf8(),
-                end => end.unwrap_or(rest.len()),
+                [_, after @ ..] => after,
             };
-            tokens.push((index + 1, &rest[..length]));
-            rest = rest[length..].trim_start();
         }
     }
-    tokens
+
+    /// Reads the rest of a path that begins with `path`, and returns the tokens after it.
+    fn path<'t>(&mut self, mut path: PathBuf, tokens: &'t [TokenTree]) -> &'t [TokenTree] {
+        let [first, rest @ ..] = tokens else {
+            return tokens;
+        };
+        if let TokenTree::Group(members) = first {
+            for member in Vec::from_iter(members.stream()).split(|token| is_sign(token, ',')) {
+                self.path(path.clone(), member);
+            }
+            return rest;
+        }
+        match first.to_string().as_str() {
+            "crate" => self.root.clone_into(&mut path),
+            "super" => _ = path.pop(),
+            "self" => {}
+            name => path.push(name),
+        }
+        if let Some(rest) = after_colons(rest) {
+            return self.path(path, rest);
+        }
+        self.named.push((first.span().start().line, path));
+        rest
+    }
 }
 
-fn is_name(token: &str) -> bool {
-    token.starts_with(is_of_name)
+fn is_for_tests(attribute: &Group) -> bool {
+    attribute.to_string().replace(' ', "") == "[cfg(test)]"
 }
 
-fn is_of_name(character: char) -> bool {
-    character.is_alphanumeric() || character == '_'
+/// Skips an item, a field or a statement. It ends with the first line that ends like one.
+fn after_item(tokens: &[TokenTree]) -> &[TokenTree] {
+    let last = tokens.array_windows().position(|[token, next]| {
+        let is_block = matches!(token, TokenTree::Group(it) if it.delimiter() == Delimiter::Brace);
+        let ends_line = token.span().end().line < next.span().start().line;
+        ends_line && (is_block || is_sign(token, ';') || is_sign(token, ','))
+    });
+    last.map_or(&[], |last| &tokens[last + 1..])
+}
+
+/// What follows a leading `::`.
+fn after_colons(tokens: &[TokenTree]) -> Option<&[TokenTree]> {
+    let (colons, rest) = tokens.split_at_checked(2)?;
+    colons.iter().all(|it| is_sign(it, ':')).then_some(rest)
+}
+
+fn is_sign(token: &TokenTree, sign: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == sign)
 }

@@ -1,8 +1,8 @@
 use std::path::Path;
 
 use super::layers::Layers;
-use super::rules::findings;
-use super::{lexer, links};
+use super::links;
+use super::rules::{MARKS, findings};
 
 /// Asserts which findings `source` at `path` has, as `line: message`.
 fn check(path: &str, source: &str, expected: &[&str]) {
@@ -14,46 +14,11 @@ fn check(path: &str, source: &str, expected: &[&str]) {
 }
 
 #[test]
-fn code_and_comments_are_told_apart_from_literals() {
-    let source = "let a = \"{ // not\"; // yes {\nlet b = r#\"}\"#; let c = '{'; let d: &'static str = \"\\\"{\";";
-    let code: Vec<String> = lexer::lines(source)
-        .into_iter()
-        .map(|line| line.code)
-        .collect();
-    let expected = [
-        "let a = \"\"; ",
-        "let b = r#\"\"#; let c = ''; let d: &'static str = \"\";",
-    ];
-    assert_eq!(code, expected);
-}
-
-#[test]
-fn block_comments_nest() {
-    let code: String = lexer::lines("a /* b /* c */ d */ e")
-        .into_iter()
-        .map(|line| line.code)
-        .collect();
-    assert_eq!(code.replace(' ', ""), "ae");
-}
-
-#[test]
-fn marks_are_found_in_code_and_comments_but_not_in_strings() {
-    check(
-        "src/a.rs",
-        "//! A.\n// FIXME later\n",
-        &["2: left-over mark FIXME"],
-    );
-    check(
-        "src/a.rs",
-        "//! A.\nfn f() { todo!() }\n",
-        &["2: left-over mark todo!"],
-    );
-    check("src/a.rs", "//! A.\nconst A: &str = \"FIXME\";\n", &[]);
-    check(
-        "src/tests.rs",
-        "#[ignore = \"slow\"]\nfn f() {}\n",
-        &["1: ignored test"],
-    );
+fn left_over_marks_are_faults_also_in_tests() {
+    for mark in MARKS {
+        let fault = format!("2: left-over mark {mark}");
+        check("src/tests.rs", &format!("\n{mark}\n"), &[&fault]);
+    }
 }
 
 #[test]
