@@ -41,18 +41,26 @@ fn write(fixture: &Fixture, key: u32) -> Duration {
     if fixture.has_room() {
         write();
     } else {
-        thread::scope(|scope| {
-            let writer = scope.spawn(write);
-            while !writer.is_finished() {
-                if fixture.keyspace.shared.stalls.is_awaited() {
-                    step_job(fixture);
-                } else {
-                    thread::yield_now();
-                }
-            }
-        });
+        stalls(fixture, write);
     }
     now(fixture).saturating_duration_since(begun)
+}
+
+/// Calls `write` on a thread, and runs jobs while it is stalled. Returns whether it has stalled.
+fn stalls(fixture: &Fixture, write: impl FnOnce() -> Written + Send) -> bool {
+    let mut has_stalled = false;
+    thread::scope(|scope| {
+        let writer = scope.spawn(write);
+        while !writer.is_finished() {
+            if fixture.keyspace.shared.stalls.is_awaited() {
+                has_stalled = true;
+                step_job(fixture);
+            } else {
+                thread::yield_now();
+            }
+        }
+    });
+    has_stalled
 }
 
 /// Runs one job step, advancing the clock to when it is due.
@@ -215,19 +223,9 @@ fn in_long_flush(kind: KeyspaceKind) -> Fixture {
 
 /// Writes a value of `bytes`. Returns how long that took, or `None` if it stalled until a flush.
 fn time_of(fixture: &Fixture, bytes: usize) -> Option<Duration> {
-    let (begun, mut has_stalled) = (now(fixture), false);
+    let begun = now(fixture);
     let key = fixture.memtable_usage().entries.to_be_bytes().to_vec();
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| fixture.put_one(key, vec![7; bytes]));
-        while !writer.is_finished() {
-            if fixture.keyspace.shared.stalls.is_awaited() {
-                has_stalled = true;
-                step_job(fixture);
-            } else {
-                thread::yield_now();
-            }
-        }
-    });
+    let has_stalled = stalls(fixture, || fixture.put_one(key, vec![7; bytes]));
     (!has_stalled).then(|| now(fixture).saturating_duration_since(begun))
 }
 
