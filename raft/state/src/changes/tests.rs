@@ -116,28 +116,10 @@ proptest! {
     ) {
         let changes = Changes::new(1 << 20);
         let change = Change { database, ..change(1, &key) };
-        for (database, key, is_prefix) in watched {
-            let watched = Watched { database, key: key.into(), is_prefix };
-            let waiting = changes.wait(&watched, Revision::ABSENT);
-            // All others stay.
-            let others = changes.clone();
-            others.push(vec![(change.clone(), None)], Revision::ABSENT);
-            let woken = waiting.now_or_never().is_some();
-            prop_assert_eq!(woken, watched.includes(&change), "{:?}", watched);
-        }
-    }
-
-    #[test]
-    fn one_change_wakes_all_who_watch_its_key(
-        watched in vec((keys(), any::<bool>()), 0..30),
-        key in keys(),
-    ) {
-        let changes = Changes::new(1 << 20);
-        let change = change(1, &key);
         let waiting: Vec<_> = watched
             .into_iter()
-            .map(|(key, is_prefix)| {
-                let watched = Watched { database: 0, key: key.into(), is_prefix };
+            .map(|(database, key, is_prefix)| {
+                let watched = Watched { database, key: key.into(), is_prefix };
                 let waiting = changes.wait(&watched, Revision::ABSENT);
                 (watched, waiting)
             })

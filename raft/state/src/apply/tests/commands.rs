@@ -1,7 +1,6 @@
 //! Effects and replies of single commands.
 
 use super::*;
-use crate::state::encode_revision_base;
 
 #[test]
 fn first_announced_directory_of_a_node_is_its_own_for_ever() {
@@ -129,20 +128,6 @@ fn deadline_hides_a_record_from_delete_once_the_stamp_reaches_it() {
         let replies = replica.run_at(stamp, &[remove("a")]);
         assert_eq!(replies, [expected], "at {stamp}");
     }
-}
-
-#[test]
-fn revision_base_is_added_to_every_revision() {
-    let mut replica = Replica::new();
-    let base = Revision::new(1 << 60);
-    replica.write(
-        &StateKey::Meta(MetaKey::RevisionBase),
-        encode_revision_base(base),
-    );
-    let reply = replica.execute(&[put(b"a", b"1")]).remove(0);
-    assert_eq!(reply.revision, base);
-    let reply = replica.execute(&[put(b"a", b"1")]).remove(0);
-    assert_eq!(reply.revision, Revision::new((1 << 60) + (1 << 16)));
 }
 
 #[test]

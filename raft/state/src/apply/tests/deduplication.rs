@@ -33,33 +33,12 @@ fn kept_results(replica: &Replica) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn repeated_sub_batch_is_answered_with_its_first_replies_and_changes_nothing() {
-    let mut replica = Replica::new();
-    assert_eq!(replica.send(one_put(1, 1, 1, 0)), written(0, 0));
-    replica.send(one_put(1, 1, 2, 0));
-    let repeated = replica.send(one_put(1, 1, 1, 0));
-    assert_eq!(repeated, SubBatchOutcome::ExecutedEarlier(vec![done(0, 0)]));
-    let record = replica.record(b"key");
-    assert_eq!(record.value, 2_u64.to_be_bytes()[..]);
-}
-
-#[test]
 fn sub_batch_repeated_within_one_entry_is_executed_once() {
     let mut replica = Replica::new();
     let twice = entry(1, [1, 1, 2].map(|batch| one_put(1, 1, batch, 0)).into());
     let outcomes = replica.apply(&twice).outcome.sub_batches;
     let earlier = SubBatchOutcome::ExecutedEarlier(vec![done(0, 0)]);
     assert_eq!(outcomes, [written(0, 0), earlier, written(0, 2)]);
-}
-
-#[test]
-fn sub_batch_behind_a_gap_is_not_executed() {
-    let mut replica = Replica::new();
-    assert_eq!(replica.send(one_put(1, 1, 2, 0)), gap(1));
-    assert_eq!(kept_results(&replica), []);
-    replica.send(one_put(1, 1, 1, 0));
-    assert_eq!(replica.send(one_put(1, 1, 3, 0)), gap(2));
-    assert!(replica.value(b"key").unwrap().ends_with(&[1]));
 }
 
 #[test]

@@ -26,6 +26,7 @@ fn a_write_clears_the_deadline_unless_it_keeps_it() {
     let mut replica = Replica::new();
     let lease = set_expiring("a", at(9 * SECOND));
     replica.run_at(SECOND, &[lease.clone(), set_expiring("a", Expiry::Keep)]);
+    replica.run_at(SECOND, &[append("a", "more")]);
     assert_eq!(deadline(&replica, b"a"), Some(9 * SECOND));
     replica.run_at(SECOND, &[set("a", "new")]);
     assert_eq!(deadline(&replica, b"a"), None);

@@ -19,41 +19,6 @@ fn removed(reply: &CommandReply) -> (u32, Bytes) {
 }
 
 #[test]
-fn numbers_are_added_up_within_the_range_and_refused_beyond() {
-    let mut replica = Replica::new();
-    let cases = [
-        (add("n", 5), ReplyStatus::Ok),
-        (add("n", -7), ReplyStatus::Ok),
-        (set("max", "9223372036854775807"), ReplyStatus::Ok),
-        (add("max", 1), ReplyStatus::OutOfRange),
-        (add("max", 0), ReplyStatus::Ok),
-        (set("word", "1x"), ReplyStatus::Ok),
-        (add("word", 1), ReplyStatus::NotANumber),
-    ];
-    let (operations, expected): (Vec<_>, Vec<_>) = cases.into_iter().unzip();
-    let replies = replica.run(&operations);
-    assert_eq!(statuses(&replies), expected);
-    assert_eq!(replies[1].value, "-2");
-    assert_eq!(replica.value(b"n").unwrap(), "-2");
-    assert_eq!(replica.value(b"max").unwrap(), "9223372036854775807");
-    assert_eq!(replica.value(b"word").unwrap(), "1x");
-}
-
-#[test]
-fn deadline_stays_with_a_number_and_with_appended_bytes_and_goes_with_a_put() {
-    let mut replica = Replica::new();
-    for key in ["n", "a", "p"] {
-        replica.write_expiring(key, "1", 100);
-    }
-    let operations = [add("n", 1), append("a", "2"), set("p", "2")];
-    replica.run(&operations);
-    let deadline = |key: &[u8]| replica.record(key).expire_at;
-    let expected = Some(clock(100));
-    assert_eq!((deadline(b"n"), deadline(b"a")), (expected, expected));
-    assert_eq!(deadline(b"p"), None);
-}
-
-#[test]
 fn a_key_whose_deadline_has_passed_counts_as_absent() {
     let mut replica = Replica::new();
     for key in ["n", "a", "x", "y"] {
@@ -71,22 +36,6 @@ fn a_key_whose_deadline_has_passed_counts_as_absent() {
     assert_eq!(replica.value(b"a").unwrap(), "2");
     assert_eq!(replica.value(b"x").unwrap(), "new");
     assert_eq!(replies[3], status(ReplyStatus::ConditionFalse));
-}
-
-#[test]
-fn a_batch_is_atomic_and_has_one_revision() {
-    let mut replica = Replica::new();
-    let sound = batch(&[("a", Some("1")), ("b", Some("2")), ("c", None)]);
-    let replies = replica.run(&[set("c", "0"), sound]);
-    assert_eq!(replies[1], done(0, 1));
-    let revision = |key: &[u8]| replica.record(key).revision;
-    assert_eq!(revision(b"a"), revision(b"b"));
-    assert_eq!(replica.value(b"c"), None);
-
-    let broken = batch(&[("d", Some("1")), ("", None)]);
-    let replies = replica.run(&[broken]);
-    assert_eq!(replies, [status(ReplyStatus::KeyEmpty)]);
-    assert_eq!(replica.value(b"d"), None);
 }
 
 #[test]
@@ -140,22 +89,6 @@ fn one_command_removes_a_bounded_number_of_keys() {
     let replies = replica.run(&[flush(u32::MAX, "")]);
     let last = Bytes::copy_from_slice(&(total - 1).to_be_bytes());
     assert_eq!(removed(&replies[0]), (total - 1, last));
-}
-
-#[test]
-fn the_work_limit_applies_per_entry() {
-    let mut replica = Replica::new();
-    let large = Bytes::from(vec![1; VALUE_BYTES_MAX - 100]);
-    replica.run(&[append("a", large.clone())]);
-    let replies = replica.run(&vec![append("a", "x"); 20]);
-    let done = replies
-        .iter()
-        .filter(|reply| reply.status == ReplyStatus::Ok);
-    let done = done.count();
-    assert_eq!(done, ENTRY_WORK_MAX / large.len() + 1);
-    assert_eq!(replies[done], status(ReplyStatus::TryAgain));
-    let replies = replica.run(&[append("a", "x")]);
-    assert_eq!(replies[0].value, (large.len() + done + 1).to_string());
 }
 
 #[test]

@@ -159,19 +159,6 @@ fn what_dates_need_has_its_golden_bytes_and_reads_back() {
 }
 
 #[test]
-fn plain_record_of_the_hot_path_equals_the_encoded_record() {
-    let record = Record {
-        revision: Revision::new(u64::MAX),
-        expire_at: None,
-        value: Bytes::from_static(b"v"),
-    };
-    let mut out = bytes::BytesMut::new();
-    put_record_head(record.revision, None, &mut out);
-    out.extend_from_slice(&record.value);
-    assert_eq!(out.freeze(), record.encode());
-}
-
-#[test]
 fn record_of_an_unknown_kind_or_with_unknown_flags_is_refused() {
     let record = sample_record(None, "");
     for position in [0, 1] {

@@ -3,7 +3,7 @@
 use std::ops::{Bound, RangeBounds};
 
 use kelp_storage::Keyspace;
-use proptest::collection::{btree_map, vec};
+use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 
 use super::*;
@@ -72,28 +72,6 @@ fn empty_state_has_nothing_and_says_so() {
     assert_eq!(view.limits().unwrap(), Limits::default());
     assert!(view.membership().unwrap().is_none());
     assert_eq!(view.scan(ScanRange::all(0)).count(), 0);
-}
-
-#[test]
-fn scan_never_leaves_its_database() {
-    let view = view_of(&[
-        (0, b"\xFF\xFF"),
-        (1, b""),
-        (1, b"\x00"),
-        (1, b"\xFF"),
-        (2, b""),
-        (255, b"z"),
-    ]);
-    assert_eq!(
-        keys_of(&view, ScanRange::all(1)),
-        [&b""[..], b"\x00", b"\xFF"]
-    );
-    assert_eq!(keys_of(&view, ScanRange::all(255)), [&b"z"[..]]);
-    let reverse = ScanRange {
-        reverse: true,
-        ..ScanRange::all(255)
-    };
-    assert_eq!(keys_of(&view, reverse), [&b"z"[..]]);
 }
 
 #[test]
@@ -190,6 +168,11 @@ fn corrupt_record_ends_a_scan_with_its_key() {
     assert!(scan.next().is_none());
 }
 
+/// Two neighbours, and the last one, which has no database after it.
+fn databases() -> impl Strategy<Value = u8> {
+    prop_oneof![Just(0_u8), Just(1), Just(255)]
+}
+
 fn short_key() -> impl Strategy<Value = Vec<u8>> {
     vec(prop_oneof![Just(0_u8), Just(1), Just(0xFF)], 0..4)
 }
@@ -205,24 +188,20 @@ fn bound() -> impl Strategy<Value = Bound<Bytes>> {
 proptest! {
     #[test]
     fn scan_equals_a_filtered_map(
-        records in btree_map((0..3_u8, short_key()), short_key(), 0..40),
-        database in 0..3_u8,
+        records in btree_set((databases(), short_key()), 0..40),
+        database in databases(),
         start in bound(),
         end in bound(),
         reverse: bool,
     ) {
-        let keyspace = keyspace();
-        let encoded = records
-            .iter()
-            .map(|((database, key), value)| (record_key(*database, key), record(value).encode()));
-        write(&keyspace, encoded);
-        let view = StateReader::new(keyspace).view();
+        let keys: Vec<_> = records.iter().map(|(of, key)| (*of, &key[..])).collect();
+        let view = view_of(&keys);
         let bounds = (start.clone(), end.clone());
         let inside = |key: &[u8]| bounds.contains(&Bytes::copy_from_slice(key));
         let mut expected: Vec<(Bytes, Bytes)> = records
             .iter()
-            .filter(|((of, key), _)| *of == database && inside(key))
-            .map(|((_, key), value)| (key.clone().into(), value.clone().into()))
+            .filter(|(of, key)| *of == database && inside(key))
+            .map(|(_, key)| (key.clone().into(), key.clone().into()))
             .collect();
         if reverse {
             expected.reverse();
