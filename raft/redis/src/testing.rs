@@ -172,6 +172,19 @@ impl Server {
         self.call([split(line), vec![last.into()]].concat())
     }
 
+    /// Runs one step of a staged command, and returns the reply if it was the last.
+    pub(crate) fn stage(&mut self, state: &mut Bytes, line: &str) -> Option<Reply> {
+        let command = [vec!["kelp.stage".into(), state.clone()], split(line)].concat();
+        let reply = self.call(command).reply;
+        if let Reply::Push(items) = &reply
+            && let [Reply::Bulk(next)] = &items[..]
+        {
+            state.clone_from(next);
+            return None;
+        }
+        Some(reply)
+    }
+
     pub(crate) fn execute(&mut self, request: &Request) -> Outcome {
         self.with(|context| context.execute(request))
     }

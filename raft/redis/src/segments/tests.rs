@@ -250,17 +250,9 @@ fn thousands_of_bits_fit_one_transaction() {
 fn a_staged_copy_has_the_same_bytes() {
     let mut server = Server::new();
     server.call_with("setrange k 1", vec![b'x'; 5 << 20]);
-    let (mut state, mut step_count) = (Bytes::new(), 0);
-    while let Reply::Push(mut next) = server
-        .call([split("kelp.stage"), vec![state], split("copy k c")].concat())
-        .reply
-    {
-        let Reply::Bulk(next) = next.remove(0) else {
-            panic!("a step returns its state");
-        };
-        (state, step_count) = (next, step_count + 1);
-    }
-    assert_eq!(step_count, 1);
+    let mut state = Bytes::new();
+    let replies = [(); 2].map(|()| server.stage(&mut state, "copy k c"));
+    assert_eq!(replies, [None, Some(Reply::Integer(1))]);
     assert!(server.bulk("get c") == server.bulk("get k"));
     assert!(check_rows(&server, "c"));
     server.assert_no_orphans();

@@ -263,25 +263,15 @@ fn a_large_removal_costs_little_and_its_rows_go_later() {
 
 #[test]
 fn a_staged_copy_converts_first_and_notices_a_conversion_between_its_steps() {
-    let step = |server: &mut Server, state: &Bytes| {
-        let command = [vec!["kelp.stage".into(), state.clone()], split("copy z c")].concat();
-        match server.call(command).reply {
-            Reply::Push(state) => Ok(state[0].clone()),
-            last => Err(last),
-        }
-    };
-    let finish = |server: &mut Server, mut state: Reply| loop {
-        let Reply::Bulk(bytes) = state else {
-            panic!("{state:?}");
-        };
-        match step(server, &bytes) {
-            Ok(next) => state = next,
-            Err(last) => break last,
+    let finish = |server: &mut Server, mut state: Bytes| loop {
+        if let Some(last) = server.stage(&mut state, "copy z c") {
+            break last;
         }
     };
     let mut server = old_server(128);
     add_numbers(&mut server, "zadd z", "# m#", 0..6_000);
-    let state = step(&mut server, &Bytes::new()).unwrap();
+    let mut state = Bytes::new();
+    assert_eq!(server.stage(&mut state, "copy z c"), None);
     server.features = first_with(Rules::has_pages);
     let mut undisturbed = server.clone();
     maintain_all(&mut server);
@@ -289,7 +279,7 @@ fn a_staged_copy_converts_first_and_notices_a_conversion_between_its_steps() {
         finish(&mut server, state),
         Reply::Error(text) if text.starts_with(b"TRYAGAIN")
     );
-    assert_eq!(finish(&mut undisturbed, Reply::bulk("")), Reply::Integer(1));
+    assert_eq!(finish(&mut undisturbed, Bytes::new()), Reply::Integer(1));
     assert_eq!(due(&undisturbed), [""; 0]);
     assert_eq!(
         undisturbed.run("zrange c 0 -1"),

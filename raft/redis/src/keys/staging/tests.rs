@@ -14,20 +14,6 @@ fn server_with_list() -> Server {
     server
 }
 
-/// Runs one step, and returns the reply if it was the last.
-fn step(server: &mut Server, state: &mut Bytes, line: &str) -> Option<Reply> {
-    let reply = server
-        .call([vec!["kelp.stage".into(), state.clone()], split(line)].concat())
-        .reply;
-    if let Reply::Push(items) = &reply
-        && let [Reply::Bulk(next)] = &items[..]
-    {
-        state.clone_from(next);
-        return None;
-    }
-    Some(reply)
-}
-
 fn orphans(server: &Server) -> Vec<Bytes> {
     let (mut all, mut position) = (Vec::new(), Some(Bytes::new()));
     while let Some(from) = position {
@@ -73,12 +59,12 @@ fn staged_command_takes_effect_in_its_last_step() {
         });
         let mut state = Bytes::new();
         for _ in 0..2 {
-            assert_eq!(step(&mut staged, &mut state, line), None);
+            assert_eq!(staged.stage(&mut state, line), None);
             assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
         }
-        let reply = step(&mut staged, &mut state, line);
+        let reply = staged.stage(&mut state, line);
         assert_eq!(reply, Some(direct.outcome(line).reply));
-        assert_try_again(step(&mut staged, &mut state, line), "a repeated step");
+        assert_try_again(staged.stage(&mut state, line), "a repeated step");
         assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
         assert_eq!(staged.store.rows.len(), direct.store.rows.len());
     }
@@ -95,11 +81,11 @@ fn conflicting_write_drops_the_staged_rows() {
     ] {
         let (mut server, mut state) = (server_with_list(), Bytes::new());
         server.features = last_without(Rules::restarts_staged_copies);
-        assert_eq!(step(&mut server, &mut state, "move a 1"), None);
+        assert_eq!(server.stage(&mut state, "move a 1"), None);
         server.database = database;
         server.run(line);
         let before = contents(&mut server);
-        let reply = step(&mut server, &mut state, "move a 1");
+        let reply = server.stage(&mut state, "move a 1");
         if line == "set a x" {
             assert_eq!(reply, Some(Reply::Integer(0)));
         } else {
@@ -129,7 +115,7 @@ fn only_abandoned_rows_are_reclaimed() {
     let (mut server, mut state) = (server_with_list(), Bytes::new());
     let prefixes = [element_prefix(0, b"a", 2), element_prefix(0, b"b", 3)];
     for _ in 0..2 {
-        assert_eq!(step(&mut server, &mut state, "copy a b"), None);
+        assert_eq!(server.stage(&mut state, "copy a b"), None);
         let head = [server.environment.clock, 2].map(u64::to_be_bytes).concat();
         assert!(server.store.rows[&prefixes[1]].starts_with(&head));
         server.pass_millis(IDLE_MILLIS_MAX);
@@ -139,7 +125,7 @@ fn only_abandoned_rows_are_reclaimed() {
     server.pass_millis(1);
     assert_eq!(orphans(&server), prefixes[1..]);
     assert_eq!(reclaimed(&mut server, &prefixes), Reply::Integer(1));
-    assert_try_again(step(&mut server, &mut state, "copy a b"), "reclaimed");
+    assert_try_again(server.stage(&mut state, "copy a b"), "reclaimed");
 
     let blind = encode_record(Kind::String, 9, None, b"blind");
     server.store.rows.insert(record_key(0, b"a"), blind);
@@ -284,12 +270,12 @@ fn assert_staged_equals_direct(server: Server) {
         let line = template.replace('D', &key);
         let [mut staged, mut direct] = [inputs.clone(), inputs.clone()];
         let mut state = Bytes::new();
-        assert_eq!(step(&mut staged, &mut state, &line), None, "{template}");
+        assert_eq!(staged.stage(&mut state, &line), None, "{template}");
         assert!(are_equal(&mut staged, &mut direct), "{template}");
         assert_eq!(orphans(&staged).len(), 0);
-        let reply = (0..10).find_map(|_| step(&mut staged, &mut state, &line));
+        let reply = (0..10).find_map(|_| staged.stage(&mut state, &line));
         assert_eq!(reply, Some(direct.outcome(&line).reply), "{template}");
-        assert_try_again(step(&mut staged, &mut state, &line), "a repeated step");
+        assert_try_again(staged.stage(&mut state, &line), "a repeated step");
         assert!(are_equal(&mut staged, &mut direct), "{template}");
         staged.assert_no_orphans();
         let [own, expected] = [staged, direct].map(|server| server.store.rows.len());
@@ -310,10 +296,10 @@ fn change_of_any_input_drops_the_staged_result() {
         let ((mut server, key), mut state) = (server_with_inputs(Server::new()), Bytes::new());
         server.features = last_without(Rules::restarts_staged_copies);
         let line = format!("sunionstore {key} a b absent");
-        assert_eq!(step(&mut server, &mut state, &line), None);
+        assert_eq!(server.stage(&mut state, &line), None);
         server.run(conflict);
         let before = stored(&mut server, &key);
-        assert_try_again(step(&mut server, &mut state, &line), conflict);
+        assert_try_again(server.stage(&mut state, &line), conflict);
         assert!(stored(&mut server, &key).eq(&before), "{conflict}");
         server.assert_no_orphans();
     }
@@ -325,7 +311,7 @@ fn result_over_the_budget_replaces_its_own_input_in_steps() {
     server.environment.work_max = 16 << 20;
     let line = "zunionstore a 1 a";
     assert!(server.outcome(line).is_over_budget);
-    let reply = (0..4).find_map(|_| step(&mut server, &mut state, line));
+    let reply = (0..4).find_map(|_| server.stage(&mut state, line));
     assert_eq!(reply, Some(Reply::Integer(15_000)));
     server.check("zrank a m9998", ":14998");
     server.check_start("kelp.stage '' sunionstore b a", "-WRONGTYPE");
@@ -345,17 +331,14 @@ fn a_consumer_with_many_pending_entries_is_removed_in_steps() {
     }
     let (line, mut state) = ("xgroup delconsumer s g a", Bytes::new());
     server.features = last_without(Rules::removes_in_steps);
-    assert_eq!(step(&mut server, &mut state, line), Some(Reply::Null));
+    assert_eq!(server.stage(&mut state, line), Some(Reply::Null));
     server.features = first_with(Rules::removes_in_steps);
     for left in [15_000, 5_000] {
-        assert_eq!(step(&mut server, &mut state, line), None);
+        assert_eq!(server.stage(&mut state, line), None);
         server.check_start("xpending s g", &format!("*4 :{left} $6 9001-0"));
     }
     server.check_start("xpending s g - + 1 a", "*1 *4 $7 20003-0");
-    assert_eq!(
-        step(&mut server, &mut state, line),
-        Some(Reply::Integer(24_000))
-    );
+    assert_eq!(server.stage(&mut state, line), Some(Reply::Integer(24_000)));
     server.check(
         "xpending s g",
         "*4 :1000 $6 9001-0 $7 25000-0 *1 *2 $1 b $4 1000",
@@ -383,13 +366,13 @@ fn a_changed_source_restarts_the_command() {
         ),
     ] {
         let mut state = Bytes::new();
-        assert_eq!(step(&mut server, &mut state, line), None);
+        assert_eq!(server.stage(&mut state, line), None);
         server.run(write);
-        assert_eq!(step(&mut server, &mut state, line), None);
+        assert_eq!(server.stage(&mut state, line), None);
         assert!(state.is_empty());
         server.assert_no_orphans();
         (0..10)
-            .find_map(|_| step(&mut server, &mut state, line))
+            .find_map(|_| server.stage(&mut state, line))
             .unwrap();
         server.check(check, count);
     }
