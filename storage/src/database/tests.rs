@@ -77,40 +77,6 @@ fn a_log_survives_closing_and_opening() {
 }
 
 #[test]
-fn threads_and_real_files_do_the_same() {
-    let directory = tempfile::tempdir().unwrap();
-    let seams = stage::real_seams();
-    let open = || {
-        let options = DatabaseOptions {
-            wal_file_bytes: 1 << 14,
-            hot_tail_bytes: 1 << 10,
-            ..DatabaseOptions::default()
-        };
-        Database::open(directory.path(), options, seams.clone()).unwrap()
-    };
-    let database = open();
-    let log = database.log_of(7);
-    let (sender, receiver) = std::sync::mpsc::channel();
-    for index in 0..2_000 {
-        let sender = sender.clone();
-        let done: Durable = Box::new(move |result| sender.send((index, result.is_ok())).unwrap());
-        log.append(vec![entry(index, "payload")], done).unwrap();
-    }
-    for index in 0..2_000 {
-        assert_eq!(
-            receiver.recv().unwrap(),
-            (index, true),
-            "callbacks come in order"
-        );
-    }
-    let before = entries(&log);
-    assert_eq!(before.len(), 2_000);
-    drop((log, database));
-    let database = open();
-    assert_eq!(entries(&database.log_of(7)), before);
-}
-
-#[test]
 fn a_closed_database_refuses_and_stays_readable() {
     let (stage, database) = Stage::opened();
     let log = database.log_of(0);

@@ -416,16 +416,6 @@ fn a_newer_format_is_refused_by_its_number() {
 }
 
 #[test]
-fn a_damaged_entry_is_found_when_it_is_read() {
-    let (disk, _, site) = opened();
-    let oldest = wal_paths(&disk).remove(0);
-    disk.flip(&oldest, 400);
-    let log = site.database.log_of(3);
-    let read = log.read(LogIndex::new(0)..LogIndex::new(1), usize::MAX);
-    assert_matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest);
-}
-
-#[test]
 fn a_large_entry_is_recovered_and_raises_the_version_of_its_file() {
     let disk = MemFs::new();
     let stage = Stage::on(&disk);

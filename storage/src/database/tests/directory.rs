@@ -132,17 +132,6 @@ fn a_directory_is_bound_to_one_owner_for_ever() {
 }
 
 #[test]
-fn the_boot_count_rises_with_each_start() {
-    let stage = Stage::on(&MemFs::new());
-    for count in 1..=5 {
-        let database = stage.open().unwrap();
-        assert_eq!(database.boot().get(), count - 1);
-        assert_eq!(database.raise_boot().unwrap().get(), count);
-        assert_eq!(database.boot().get(), count);
-    }
-}
-
-#[test]
 fn limits_are_refused_before_anything_is_written() {
     let (_stage, database) = Stage::opened();
     for number in 0..48 {

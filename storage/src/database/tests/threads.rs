@@ -12,26 +12,21 @@ const ROUNDS: u64 = 400;
 /// Appends, votes, discards, truncates and reads back. Returns the log's final state.
 fn work(log: &Log) -> Snapshot {
     let (sender, receiver) = mpsc::channel();
-    let callback = || -> Durable {
-        let sender = sender.clone();
-        Box::new(move |result| sender.send(result).unwrap())
-    };
-    let mut submitted = 0;
-    for index in 0..ROUNDS {
-        log.append(vec![entry(index, index.to_le_bytes().to_vec())], callback())
-            .unwrap();
+    let mut submitted = 0_u64;
+    let mut callback = || -> Durable {
+        let (sender, number) = (sender.clone(), submitted);
         submitted += 1;
+        Box::new(move |result| sender.send(result.map(|()| number)).unwrap())
+    };
+    for index in 0..ROUNDS {
+        let appended = || vec![entry(index, index.to_le_bytes().to_vec())];
+        log.append(appended(), callback()).unwrap();
         match index % 16 {
             3 => log.put_committed(position(index)).unwrap(),
-            7 => {
-                log.put_vote(&index.to_le_bytes(), callback()).unwrap();
-                submitted += 1;
-            }
+            7 => log.put_vote(&index.to_le_bytes(), callback()).unwrap(),
             11 => {
                 log.truncate_suffix(LogIndex::new(index)).unwrap();
-                let again = entry(index, index.to_le_bytes().to_vec());
-                log.append(vec![again], callback()).unwrap();
-                submitted += 1;
+                log.append(appended(), callback()).unwrap();
             }
             15 if index > 100 => log.discard_prefix(position(index - 100)).unwrap(),
             _ => {}
@@ -40,11 +35,9 @@ fn work(log: &Log) -> Snapshot {
         let oldest = log.read(first..first.next(), usize::MAX).unwrap();
         assert_eq!(*oldest[0].payload, first.get().to_le_bytes());
     }
-    for _ in 0..submitted {
-        receiver
-            .recv_timeout(Duration::from_mins(1))
-            .unwrap()
-            .unwrap();
+    for number in 0..submitted {
+        let outcome = receiver.recv_timeout(Duration::from_mins(1)).unwrap();
+        assert_eq!(outcome.unwrap(), number, "callbacks come in order");
     }
     Snapshot::of(log)
 }
