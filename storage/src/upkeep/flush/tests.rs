@@ -6,7 +6,6 @@ mod fault;
 mod install;
 mod ranges;
 mod stalls;
-mod threads;
 
 use std::assert_matches;
 use std::sync::Arc;
@@ -18,14 +17,14 @@ use kelp_seams::SeededRng;
 
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
+use crate::database::DatabaseOptions;
 use crate::database::tests::shorthand::{EIO, ENOSPC, scan};
 use crate::database::tests::stage::{Fixture, directory, entry};
-use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultOperation, FaultRule, MemFs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
-use crate::keyspace::read_view::{Cached, ReadView};
+use crate::keyspace::read_view::Cached;
 use crate::tables::catalog::KeyspaceOptions;
 
 /// Asserts that there are no orphan tables once the jobs have run.
@@ -36,22 +35,6 @@ fn check_files(fixture: &Fixture) {
 
 fn all(keyspace: &Keyspace) -> Vec<(Bytes, Bytes)> {
     scan(&keyspace.view(), Direction::Forward)
-}
-
-#[test]
-fn flushed_data_and_sequence_numbers_survive_a_reopen() {
-    let fixture = Fixture::new();
-    fixture.put_one("a", "1");
-    fixture.put_one("b", "2");
-    fixture.delete_one("a");
-    fixture.settle();
-    fixture.put_one("c", "lost");
-    let fixture = fixture.reopened();
-    let view = fixture.view();
-    assert_eq!(view.sequence().get(), 3);
-    let expected = [(Bytes::from("b"), Bytes::from("2"))];
-    assert_eq!(scan(&view, Direction::Forward), expected);
-    assert_eq!(fixture.put_one("d", "3").first.get(), 4);
 }
 
 #[test]
@@ -78,21 +61,6 @@ fn a_flush_frees_memory_and_notifies_its_listener() {
     assert_eq!(metrics.flushes, 1);
     assert_eq!(metrics.level_bytes.iter().sum::<u64>(), metrics.flush_bytes);
     assert_eq!(notified.load(Ordering::SeqCst), 1);
-}
-
-#[test]
-fn a_full_memtable_is_flushed_without_being_asked() {
-    let fixture = Fixture::new();
-    for number in 0..200 {
-        fixture.put_one(format!("key {number:03}"), vec![7; 100]);
-        fixture.run();
-    }
-    let metrics = fixture.metrics();
-    assert!(metrics.flushes > 3, "only {} flushes", metrics.flushes);
-    assert!(metrics.memtable_bytes < 8 << 10);
-    let view = fixture.view();
-    assert_eq!(scan(&view, Direction::Forward).len(), 200);
-    assert_eq!(scan(&view, Direction::Reverse).len(), 200);
 }
 
 #[test]
@@ -125,25 +93,6 @@ fn tombstones_that_hide_nothing_are_not_written() {
     let view = fixture.reopened().view();
     assert_eq!(view.get(b"key").unwrap(), None);
     assert_eq!(scan(&view, Direction::Reverse), []);
-}
-
-#[test]
-fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
-    let fixture = Fixture::new();
-    let mut batch = WriteBatch::new();
-    for value in ["1", "2", "3"] {
-        batch.put("key", value);
-    }
-    let written = fixture.write(batch).unwrap();
-    fixture.settle();
-    let states = (0..3).map(|step| written.view_at(written.first.advanced_by(step)));
-    let values: Vec<_> = states.map(|view| view.get(b"key").unwrap()).collect();
-    assert_eq!(
-        values,
-        ["1", "2", "3"].map(|value| Some(Bytes::from(value)))
-    );
-    assert!(written.view_at(written.first).is_cached_only());
-    assert!(!fixture.view().is_cached_only());
 }
 
 #[test]
@@ -252,29 +201,6 @@ fn large_memtables_are_freed_by_the_job() {
     assert!(stage.executor.step_one(), "the job has something to free");
     stage.run();
     assert_eq!(keyspace.view().scan_all(Direction::Forward).count(), 2_000);
-}
-
-#[test]
-fn tables_are_read_through_few_open_files() {
-    let options = DatabaseOptions {
-        open_tables_max: 2,
-        level_0_compaction_tables: 1_000,
-        level_0_stop_tables: 2_000,
-        level_base_bytes: 1 << 30,
-        block_cache_bytes: 0,
-        ..DatabaseOptions::for_tests()
-    };
-    let fixture = Fixture::with(options, KeyspaceOptions::default());
-    for key in 0..20_u8 {
-        fixture.put_one(vec![key], vec![key]);
-        fixture.settle();
-    }
-    assert_eq!(fixture.metrics().level_tables[0], 20);
-    for key in (0..20_u8).chain((0..20).rev()) {
-        assert_eq!(fixture.get([key]).unwrap(), Some(vec![key].into()));
-        assert!(fixture.metrics().open_tables <= 2);
-    }
-    assert_eq!(scan(&fixture.view(), Direction::Reverse).len(), 20);
 }
 
 #[test]

@@ -70,6 +70,10 @@ fn a_shipped_state_replaces_a_keyspace_and_keeps_its_births() {
     let (fixture, catalog) = receiver();
     let old = state(&catalog);
     let staged = shipped(&pinned, &catalog);
+    for view in [staged.view(), pinned.view()] {
+        assert_eq!(view.get(b"m").unwrap().unwrap(), "m@8");
+        assert_eq!(view.sequence(), SequenceNumber::new(8));
+    }
     let mut seen = None;
     let committed = catalog.replace(old.id(), staged, SequenceNumber::new(2), |version| {
         seen = Some(version.id());
@@ -278,17 +282,6 @@ fn a_failed_write_may_be_tried_again_and_a_failed_sync_may_not() {
     assert!(staging.finish().is_err());
     let staged = shipped(&pinned, &catalog);
     published(install(&catalog, staged));
-}
-
-#[test]
-fn a_staged_state_can_be_read_before_it_is_installed() {
-    let (_ship, pinned) = shipper();
-    let (_shelf, catalog) = receiver();
-    let staged = shipped(&pinned, &catalog);
-    for view in [staged.view(), pinned.view()] {
-        assert_eq!(view.get(b"m").unwrap().unwrap(), "m@8");
-        assert_eq!(view.sequence(), SequenceNumber::new(8));
-    }
 }
 
 #[test]

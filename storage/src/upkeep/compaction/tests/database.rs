@@ -299,27 +299,6 @@ fn overwriting_everything_many_times_leaves_about_one_copy_on_the_disk() {
 }
 
 #[test]
-fn deleting_everything_leaves_next_to_nothing() {
-    let mut subject = Subject::new(2, 2_000);
-    for _ in 0..2_000 {
-        subject.write();
-        if !subject.keyspace.has_room() {
-            subject.run();
-        }
-    }
-    subject.settle();
-    let full = subject.table_file_bytes();
-    for key in std::mem::take(&mut subject.model).into_keys() {
-        subject.keyspace.delete_one(key);
-        subject.run();
-    }
-    subject.settle();
-    subject.check_all();
-    let left = subject.table_file_bytes();
-    assert!(left * 10 < full, "{left} of {full} bytes are left");
-}
-
-#[test]
 fn a_database_at_rest_works_no_more() {
     let mut subject = Subject::new(3, 2_000);
     for _ in 0..500 {

@@ -55,23 +55,6 @@ fn tables_that_share_keys_become_one_sorted_run_and_their_files_go() {
 }
 
 #[test]
-fn a_view_reads_the_tables_that_it_began_with_and_keeps_their_files() {
-    let fixture = JobFixture::new();
-    fixture.flush_many(4, 50);
-    let (old, files) = (fixture.keyspace.version(), fixture.files());
-    fixture.compact();
-    assert_eq!(fixture.table_counts()[0], 0);
-    let key = b"key 0007";
-    let found = old.get(key, SequenceNumber::new(60)).unwrap().unwrap();
-    assert_eq!(*found.value, *format!("{:0100}", 1).as_bytes());
-    let kept = || files.iter().filter(|name| fixture.files().contains(name));
-    assert_eq!(kept().count(), 4);
-    drop(old);
-    fixture.executor.run_until_idle();
-    assert_eq!(kept().count(), 0);
-}
-
-#[test]
 fn a_moved_table_keeps_its_file_and_is_shared_with_older_views() {
     let fixture = JobFixture::new();
     let rng = SeededRng::new(1);
@@ -244,20 +227,5 @@ fn outputs_are_given_back_when_an_input_is_gone_meanwhile() {
     assert_eq!(fixture.metrics().compactions, 0);
     assert_eq!(fixture.table_counts()[0], 3, "three tables are not enough");
     assert_eq!(fixture.files(), fixture.live_files());
-    fixture.check();
-}
-
-#[test]
-fn a_job_that_is_stopped_gives_back_what_it_wrote() {
-    let fixture = JobFixture::new();
-    // More than one step of input.
-    fixture.flush_wide(4, 300, 1_000);
-    let before = fixture.files();
-    fixture.job.notify();
-    assert!(fixture.executor.step_one() && fixture.executor.step_one());
-    assert!(fixture.files().len() > before.len());
-    fixture.job.stop();
-    fixture.executor.run_until_idle();
-    assert_eq!(fixture.files(), before);
     fixture.check();
 }

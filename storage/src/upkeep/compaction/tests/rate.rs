@@ -61,16 +61,8 @@ fn check(rounds: u32, keys: u32, value_bytes: usize) {
 }
 
 #[test]
-fn large_tables_are_merged_at_the_rate() {
+fn large_tables_large_values_and_many_small_tables_are_merged_at_the_rate() {
     check(4, 64, 64 << 10);
-}
-
-#[test]
-fn large_values_are_merged_at_the_rate() {
     check(4, 2, 4 << 20);
-}
-
-#[test]
-fn many_small_tables_are_merged_at_the_rate() {
     check(40, 20, 8 << 10);
 }

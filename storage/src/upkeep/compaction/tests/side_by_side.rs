@@ -52,6 +52,7 @@ fn a_stop_gives_back_the_outputs_of_all_merges() {
     fixture.job.stop();
     fixture.executor.run_until_idle();
     assert_eq!(fixture.files(), inputs);
+    fixture.check();
 }
 
 #[test]

@@ -1,76 +1,61 @@
-//! Real threads and files: readers see complete batches during flushes and compactions.
+//! Real threads and files: a writer that waits in stalls, readers, flush and compaction.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+#![expect(
+    clippy::disallowed_methods,
+    reason = "threads that really race are what this test is about"
+)]
+
 use std::sync::{Arc, mpsc};
+use std::thread;
 
 use bytes::Bytes;
-use kelp_seams::{BlockingWork, Executor, Job, JobHandle, Rng, SeededRng, blocking};
+use kelp_seams::{BlockingWork, Executor, Job, JobHandle};
 
 use super::database::{MANY_CORES, options};
 use crate::base::direction::Direction;
 use crate::database::Database;
+use crate::database::tests::shorthand::scan;
 use crate::database::tests::stage::real_seams;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
+use crate::keyspace::read_view::ReadView;
 
-const ACCOUNTS: u64 = 300;
-const START: u64 = 1_000;
-const TRANSFERS: u64 = 3_000;
+const WRITES: u64 = 2_000;
 
-fn name(account: u64) -> Bytes {
-    Bytes::from(format!("account {account:04}"))
+/// Keys are used again after this many writes, so that compaction has something to drop.
+const KEYS: u64 = 700;
+
+fn key(number: u64) -> Bytes {
+    Bytes::from(format!("key {:04}", number % KEYS))
 }
 
-fn amount(value: &[u8]) -> u64 {
-    u64::from_le_bytes(value[..8].try_into().unwrap())
+/// Stores `number` as the last write, and puts and deletes a key.
+fn write(keyspace: &Keyspace, number: u64) {
+    let (sender, stall_ended) = mpsc::channel();
+    keyspace.on_room(Box::new(move || sender.send(()).unwrap()));
+    stall_ended.recv().unwrap();
+    let mut batch = WriteBatch::new();
+    batch.put("last", number.to_string());
+    batch.put(key(number), number.to_string());
+    batch.delete(key(number + KEYS / 2));
+    keyspace.write(batch).unwrap();
 }
 
-fn set(batch: &mut WriteBatch, account: u64, amount: u64) {
-    // Empty accounts are deleted.
-    if amount == 0 {
-        batch.delete(name(account));
-    } else {
-        batch.put(name(account), [amount.to_le_bytes(), [7; 8]].concat());
+/// Checks with one scan that `view` is the state after some write.
+fn check(view: &ReadView, direction: Direction) -> u64 {
+    let last = view.get(b"last").unwrap().unwrap();
+    let last: u64 = std::str::from_utf8(&last).unwrap().parse().unwrap();
+    let written = (last.saturating_sub(KEYS / 2 - 1)..=last).rev();
+    let mut expected: Vec<_> = written
+        .map(|number| (key(number), Bytes::from(number.to_string())))
+        .chain([(Bytes::from("last"), Bytes::from(last.to_string()))])
+        .collect();
+    expected.sort();
+    if direction == Direction::Reverse {
+        expected.reverse();
     }
-}
-
-/// Runs all transfers between accounts.
-fn transfer(keyspace: &Keyspace) {
-    let rng = SeededRng::new(5);
-    let (wake, woken) = mpsc::channel();
-    for _ in 0..TRANSFERS {
-        let (from, to) = (rng.next_u64() % ACCOUNTS, rng.next_u64() % ACCOUNTS);
-        let view = keyspace.view();
-        let held = |account| {
-            view.get(&name(account))
-                .unwrap()
-                .map_or(0, |value| amount(&value))
-        };
-        let (left, right) = (held(from), held(to));
-        let moved = left.min(rng.next_u64() % 2_000);
-        if from != to {
-            let mut batch = WriteBatch::new();
-            set(&mut batch, from, left - moved);
-            set(&mut batch, to, right + moved);
-            keyspace.write(batch).unwrap();
-        }
-        let wake = wake.clone();
-        keyspace.on_room(Box::new(move || wake.send(()).unwrap()));
-        woken.recv().unwrap();
-    }
-}
-
-/// Sums all accounts in alternating directions until stopped. Returns the number of scans.
-fn audit(keyspace: &Keyspace, stop: &AtomicBool) -> u64 {
-    let mut audits = 0;
-    while !stop.load(Ordering::Relaxed) {
-        let direction = [Direction::Forward, Direction::Reverse][usize::from(audits % 2 == 1)];
-        let range = keyspace.view().scan_all(direction);
-        let sum: u64 = range.map(|entry| amount(&entry.unwrap().1)).sum();
-        assert_eq!(sum, ACCOUNTS * START);
-        audits += 1;
-    }
-    audits
+    assert!(scan(view, direction) == expected, "after {last}");
+    last
 }
 
 /// Real threads, and the given count of cores on any machine.
@@ -91,40 +76,53 @@ impl Executor for WithCores {
 }
 
 #[test]
-fn scans_see_whole_batches_while_tables_are_flushed_and_compacted() {
-    transfer_and_audit(1);
+fn readers_see_whole_states_while_tables_are_made_and_merged() {
+    write_and_read(1);
 }
 
 #[test]
-fn scans_see_whole_batches_while_key_ranges_are_merged_side_by_side() {
-    transfer_and_audit(MANY_CORES);
+fn readers_see_whole_states_while_key_ranges_are_merged_side_by_side() {
+    write_and_read(MANY_CORES);
 }
 
-fn transfer_and_audit(core_count: usize) {
+fn write_and_read(core_count: usize) {
     let directory = tempfile::tempdir().unwrap();
-    let mut seams = real_seams();
-    seams.executor = Arc::new(WithCores(seams.executor, core_count));
-    let executor = Arc::clone(&seams.executor);
-    let database = Database::open(directory.path(), options(), seams)
-        .unwrap()
-        .unsynced();
-    let keyspace = database.unlogged_keyspace("bank").unwrap();
-    let mut batch = WriteBatch::new();
-    for account in 0..ACCOUNTS {
-        set(&mut batch, account, START);
+    let open = || {
+        let mut seams = real_seams();
+        seams.executor = Arc::new(WithCores(seams.executor, core_count));
+        Database::open(directory.path(), options(), seams)
+            .unwrap()
+            .unsynced()
+    };
+    let database = open();
+    let keyspace = database.unlogged_keyspace("test").unwrap();
+    write(&keyspace, 0);
+    thread::scope(|scope| {
+        scope.spawn(|| (1..WRITES).for_each(|number| write(&keyspace, number)));
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let keyspace = &keyspace;
+            scope.spawn(move || {
+                let mut last = 0;
+                let held = keyspace.view();
+                while last < WRITES - 1 {
+                    let now = check(&keyspace.view(), direction);
+                    assert!(now >= last, "the state went back");
+                    last = now;
+                }
+                check(&held, direction);
+            });
+        }
+    });
+    let (sender, flushed) = mpsc::channel();
+    keyspace.on_flushed(Arc::new(move || sender.send(()).unwrap()));
+    keyspace.flush();
+    while database.metrics().memtables > 0 {
+        flushed.recv().unwrap();
     }
-    keyspace.write(batch).unwrap();
-    let stop = Arc::new(AtomicBool::new(false));
-    let (sender, audits) = mpsc::channel();
-    for _ in 0..2 {
-        let (sender, keyspace, stop) = (sender.clone(), keyspace.clone(), Arc::clone(&stop));
-        drop(blocking(&*executor, move || {
-            sender.send(audit(&keyspace, &stop)).unwrap();
-        }));
-    }
-    transfer(&keyspace);
-    stop.store(true, Ordering::Relaxed);
-    assert!(audits.recv().unwrap() + audits.recv().unwrap() > 0);
-    assert!(database.metrics().compactions > 10);
-    assert_eq!(database.metrics().compaction_failures, 0);
+    let metrics = database.metrics();
+    assert!(metrics.flushes > 10 && metrics.compactions > 10);
+    assert_eq!(metrics.compaction_failures, 0);
+    drop((keyspace, database));
+    let keyspace = open().unlogged_keyspace("test").unwrap();
+    assert_eq!(check(&keyspace.view(), Direction::Forward), WRITES - 1);
 }
