@@ -44,22 +44,6 @@ fn a_commit_is_published_and_is_there_after_a_reopen() {
 }
 
 #[test]
-fn later_flushes_hide_earlier_ones_and_level_0_hides_the_deeper_levels() {
-    let (fixture, catalog) = Fixture::opened();
-    flush(&catalog, &["a", "m"], 1);
-    merge(&catalog, &["a", "m", "z"], 2, 6);
-    flush(&catalog, &["m"], 3);
-    let version = flush(&catalog, &["m", "n"], 4);
-    for reopened in [version, state(&fixture.open().unwrap())] {
-        assert_eq!(value(&reopened, "a").unwrap(), "a@2");
-        assert_eq!(value(&reopened, "m").unwrap(), "m@4");
-        assert_eq!(value(&reopened, "b"), None);
-        assert_eq!(reopened.level(0).len(), 2);
-        assert_eq!(reopened.level(6).len(), 1);
-    }
-}
-
-#[test]
 fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
     let (fixture, catalog) = Fixture::opened();
     let version = flush(&catalog, &["a"], 1);

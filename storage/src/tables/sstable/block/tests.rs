@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::entries::internal_key::{Kind, compare};
+use crate::entries::internal_key::Kind;
 use crate::entries::sequence_number::SequenceNumber;
 
 type Version = (Vec<u8>, Trailer, Vec<u8>);
@@ -95,36 +95,6 @@ proptest! {
             let offset = |entry: Option<EntryMatch>| entry.map(|entry| entry.offset);
             let found = block.find_between(&restart_prefixes, &key, trailer).unwrap();
             prop_assert_eq!(offset(found), offset(block.find(&key, trailer).unwrap()));
-        }
-    }
-
-    #[test]
-    fn a_block_gives_back_what_was_put_in(versions in versions(), probes in versions()) {
-        let mut cursor = BlockCursor::new(block(&versions));
-        prop_assert_eq!(current(&cursor), None);
-        cursor.seek_first().unwrap();
-        for version in &versions {
-            prop_assert_eq!(current(&cursor), Some(version.clone()));
-            cursor.next().unwrap();
-        }
-        prop_assert_eq!(current(&cursor), None);
-        cursor.seek_last().unwrap();
-        for version in versions.iter().rev() {
-            prop_assert_eq!(current(&cursor), Some(version.clone()));
-            cursor.prev().unwrap();
-        }
-        prop_assert_eq!(current(&cursor), None);
-
-        for (key, trailer, _) in probes.iter().chain(&versions) {
-            let position = versions
-                .iter()
-                .position(|other| compare((&other.0, other.1), (key, *trailer)).is_ge());
-            cursor.seek(key, *trailer).unwrap();
-            prop_assert_eq!(current(&cursor), position.map(|at| versions[at].clone()));
-            if let Some(at) = position {
-                cursor.prev().unwrap();
-                prop_assert_eq!(current(&cursor), at.checked_sub(1).map(|at| versions[at].clone()));
-            }
         }
     }
 

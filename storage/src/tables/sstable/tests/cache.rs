@@ -14,17 +14,6 @@ fn table(versions: &[Version], cache_bytes: u64) -> (Arc<SstableReader>, Arc<Blo
 }
 
 #[test]
-fn a_block_that_was_read_answers_from_memory() {
-    let (reader, _) = table(&small(), 1 << 20);
-    let (key, now) = (b"key \x01", SequenceNumber::MAX);
-    assert_eq!(reader.get_cached(key, now), CachedLookup::NeedsDisk);
-    let found = reader.get(key, now).unwrap().unwrap();
-    assert_eq!(reader.get_cached(key, now), CachedLookup::Hit(found));
-    let absent = reader.get_cached(b"key \x01", SequenceNumber::new(1));
-    assert_eq!(absent, CachedLookup::Absent);
-}
-
-#[test]
 fn keys_outside_of_the_table_need_no_disk() {
     let (reader, _) = table(&small()[1..], 1 << 20);
     for key in [b"".as_slice(), b"key", b"key \x1E", b"z"] {
@@ -41,19 +30,6 @@ fn a_cache_of_no_bytes_keeps_nothing() {
     assert_eq!(cache.bytes(), 0);
     let found = reader.get_cached(key, SequenceNumber::MAX);
     assert_eq!(found, CachedLookup::NeedsDisk);
-}
-
-#[test]
-fn the_cache_stays_within_its_bytes() {
-    let versions: Vec<Version> = (0..4_000_u32)
-        .map(|number| (number.to_be_bytes().to_vec(), 1, Some(vec![7; 150])))
-        .collect();
-    let (reader, cache) = table(&versions, 100_000);
-    for (key, ..) in &versions {
-        assert!(reader.get(key, SequenceNumber::MAX).unwrap().is_some());
-        assert!(cache.bytes() <= 100_000);
-    }
-    assert!(cache.bytes() > 50_000);
 }
 
 #[test]

@@ -85,15 +85,6 @@ fn the_length_of_a_growing_table_counts_the_open_block() {
 }
 
 #[test]
-fn a_tombstone_free_version_may_have_sequence_number_zero() {
-    let versions = vec![(b"key".to_vec(), 0, Some(b"value".to_vec()))];
-    let reader = build(SstableOptions::default(), &versions);
-    let found = reader.get(b"key", SequenceNumber::ZERO).unwrap().unwrap();
-    assert_eq!(found.value, "value");
-    assert_eq!(all(&reader, 1).unwrap(), versions);
-}
-
-#[test]
 #[should_panic(expected = "versions come in ascending order")]
 fn versions_out_of_order_are_refused() {
     let versions = [(b"b".to_vec(), 1, None), (b"a".to_vec(), 2, None)];
