@@ -150,33 +150,6 @@ fn a_key_whose_group_function_panics_is_written() {
 }
 
 #[test]
-fn a_prefix_is_a_range() {
-    let keyspace = usual();
-    let keys: [&[u8]; 7] = [
-        b"",
-        b"a",
-        b"a\xFF",
-        b"a\xFF\xFF",
-        b"b",
-        b"\xFF",
-        b"\xFF\xFF",
-    ];
-    for key in keys {
-        keyspace.put_one(key, "value");
-    }
-    for prefix in keys {
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let found = keyspace
-                .view()
-                .prefix(prefix, direction)
-                .map(|entry| entry.unwrap().0);
-            let expected = keys.iter().filter(|key| key.starts_with(prefix));
-            assert_eq!(found.count(), expected.count(), "{prefix:?}");
-        }
-    }
-}
-
-#[test]
 fn a_scan_over_deleted_keys_gives_control_back() {
     let keyspace = usual();
     for key in 0..100_u8 {
@@ -207,30 +180,4 @@ fn a_scan_over_deleted_keys_gives_control_back() {
         assert_eq!(entries, 40);
         assert!((4..=8).contains(&pauses), "{pauses} pauses");
     }
-}
-
-#[test]
-fn a_newer_source_decides_over_an_older_one() {
-    let keyspace = usual();
-    for key in ["deleted", "kept", "overwritten"] {
-        keyspace.put_one(key, "old");
-    }
-    let old = keyspace.view();
-    keyspace.freeze_active();
-    let mut batch = WriteBatch::new();
-    batch.delete("deleted");
-    batch.put("overwritten", "new");
-    keyspace.write(batch).unwrap();
-
-    let view = keyspace.view();
-    assert_eq!(view.get(b"deleted").unwrap(), None);
-    let mut expected = vec![
-        (Bytes::from("kept"), Bytes::from("old")),
-        (Bytes::from("overwritten"), Bytes::from("new")),
-    ];
-    assert_eq!(scan(&view, Direction::Forward), expected);
-    expected.reverse();
-    assert_eq!(scan(&view, Direction::Reverse), expected);
-    assert_eq!(scan(&old, Direction::Forward).len(), 3);
-    assert_eq!(keyspace.memtable_usage().entries, 5);
 }

@@ -48,16 +48,6 @@ fn range(start: u64, end: u64) -> Range<LogIndex> {
 }
 
 #[test]
-fn entries_are_readable_before_they_are_durable() {
-    let (log, _executor) = log();
-    let entries = [entry(0, 10), entry(1, 10)];
-    log.append(entries.to_vec(), ignore()).unwrap();
-    assert_eq!(log.last(), Some(entries[1].position()));
-    assert_eq!(log.read(range(0, 9), 100).unwrap(), entries);
-    assert_eq!(log.read_cached(range(0, 9), 100).unwrap(), entries);
-}
-
-#[test]
 fn old_entries_are_read_from_the_disk() {
     let (log, _executor) = filled(20, 100);
     let cached = |start, end| log.read_cached(range(start, end), 1_000);

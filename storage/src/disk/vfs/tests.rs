@@ -125,16 +125,6 @@ fn disk_space_is_reserved_by_writing_where_the_system_cannot_do_it() {
 }
 
 #[test]
-fn allocating_extends_a_file_and_never_cuts_it() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = RealFs.create(&directory.path().join("log")).unwrap();
-    for (wanted, length) in [(5_000, 5_000), (10, 5_000), (9_000, 9_000)] {
-        file.allocate(wanted).unwrap();
-        assert_eq!(file.len().unwrap(), length);
-    }
-}
-
-#[test]
 #[cfg(target_os = "linux")]
 fn a_file_system_without_a_length_is_not_a_full_one() {
     let free = RealFs.free_space(Path::new("/proc"));

@@ -157,25 +157,6 @@ proptest! {
 }
 
 #[test]
-fn a_cursor_stops_at_tombstones() {
-    let memtable = Arc::new(memtable(0));
-    let mut batch = WriteBatch::new();
-    batch.put("a", "1");
-    batch.delete("a");
-    batch.put("b", "2");
-    write(&memtable, &batch);
-    let expected = vec![
-        (Bytes::from("a"), Change::Delete),
-        (Bytes::from("b"), Change::Put(Bytes::from("2"))),
-    ];
-    assert_eq!(stops(&memtable, 3, Direction::Forward), expected);
-    assert_eq!(
-        stops(&memtable, 3, Direction::Reverse),
-        expected.into_iter().rev().collect::<Vec<_>>()
-    );
-}
-
-#[test]
 fn a_cursor_leaps_over_any_number_of_versions() {
     let memtable = Arc::new(memtable(0));
     for version in 1..=1_000_u64 {

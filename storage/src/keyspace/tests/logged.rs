@@ -340,16 +340,6 @@ fn callbacks_run_in_order_whichever_thread_writes() {
 }
 
 #[test]
-fn a_closed_database_takes_no_writes() {
-    let site = Site::new();
-    let users = site.keyspace("users");
-    users.write(one("key", "")).unwrap();
-    site.database.close().unwrap();
-    assert_matches!(users.write(one("late", "")), Err(StorageError::Closed));
-    assert_eq!(value(&users, "late"), None);
-}
-
-#[test]
 fn a_writer_does_not_wait_for_space_on_a_full_disk() {
     let faults = FaultFs::over(MemFs::new());
     // The writer waits for the flush job.

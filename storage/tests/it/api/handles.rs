@@ -40,6 +40,7 @@ fn close_does_not_wait_for_keyspace_handles() -> Result<()> {
     let keyspace = database.keyspace("a")?;
     database.close()?;
     assert!(matches!(keyspace.insert("a", ""), Err(Error::Closed)));
+    assert_eq!(keyspace.view().get(b"a")?, None);
     machine.builder().open()?;
     Ok(())
 }
