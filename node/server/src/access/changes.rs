@@ -75,18 +75,12 @@ impl From<AccessRefusal> for AccessError {
     }
 }
 
-/// A check of a client's rights. With `dyn`, the futures that take it are compiled once.
-type RightsCheck<'a> = &'a (dyn Fn(&Rights) -> Result<(), Denial> + Sync);
-
-/// Derives a change from the newest table.
-type DeriveChange<'a> = &'a (dyn Fn(&AccessTable) -> Result<AccessChange, AccessError> + Sync);
-
 impl Access {
     /// Checks a right of `actor` on the newest table, and returns that table.
     pub(crate) async fn authorize(
         &self,
         actor: Actor,
-        check: RightsCheck<'_>,
+        check: impl Fn(&Rights) -> Result<(), Denial>,
     ) -> Result<Arc<AccessTable>, AccessError> {
         let no_leader = |_| AccessError::Unavailable("no leader confirms the users".into());
         let table = self.confirmed_table().await.map_err(no_leader)?;
@@ -119,9 +113,9 @@ impl Access {
         actor: Actor,
         action: Action,
         description: &str,
-        derive: DeriveChange<'_>,
+        derive: impl Fn(&AccessTable) -> Result<AccessChange, AccessError>,
     ) -> Result<Arc<AccessTable>, AccessError> {
-        self.change_as(actor, &|rights| rights.check(action), description, derive)
+        self.change_as(actor, |rights| rights.check(action), description, derive)
             .await
     }
 
@@ -129,9 +123,9 @@ impl Access {
     pub(crate) async fn change_as(
         &self,
         actor: Actor,
-        check: RightsCheck<'_>,
+        check: impl Fn(&Rights) -> Result<(), Denial>,
         description: &str,
-        derive: DeriveChange<'_>,
+        derive: impl Fn(&AccessTable) -> Result<AccessChange, AccessError>,
     ) -> Result<Arc<AccessTable>, AccessError> {
         let until = Instant::now() + CHANGE_TIME_MAX;
         let late = || AccessError::Unavailable("other changes took too long; try again".into());
@@ -139,7 +133,7 @@ impl Access {
             .await
             .map_err(|_| late())?;
         while Instant::now() < until {
-            let table = self.authorize(actor, check).await?;
+            let table = self.authorize(actor, &check).await?;
             let change = derive(&table)?;
             if change.needed_features() >= MIGRATION_FEATURES {
                 self.wait_for_features(MIGRATION_FEATURES, NEW_RULES)
@@ -196,11 +190,11 @@ impl Access {
     pub(crate) async fn record(
         &self,
         actor: Actor,
-        check: RightsCheck<'_>,
+        check: impl Fn(&Rights) -> Result<(), Denial>,
         description: &str,
     ) -> Result<(), AccessError> {
         let nothing = |_: &AccessTable| Ok(AccessChange::Nothing);
-        match self.change_as(actor, check, description, &nothing).await {
+        match self.change_as(actor, check, description, nothing).await {
             Err(AccessError::Unknown) => Err(AccessError::Unavailable(
                 "no leader confirmed the audit record".into(),
             )),
@@ -242,11 +236,11 @@ impl Access {
     pub(crate) async fn edit_user(
         &self,
         actor: Actor,
-        check: RightsCheck<'_>,
+        check: impl Fn(&Rights) -> Result<(), Denial>,
         edit: &UserEdit,
         exists: Option<bool>,
     ) -> Result<(), AccessError> {
-        let (name, table) = (edit.name(), self.authorize(actor, check).await?);
+        let (name, table) = (edit.name(), self.authorize(actor, &check).await?);
         // Built-in users have no salt before their first change.
         let salt_of = |table: &AccessTable| {
             let salt = table.user(name).map(|user| user.salt);
@@ -278,9 +272,7 @@ impl Access {
             keep_password_numbers(&before, &mut user);
             Ok(AccessChange::SetUser(user))
         };
-        let changed = self
-            .change_as(actor, check, &edit.describe(), &derive)
-            .await;
+        let changed = self.change_as(actor, check, &edit.describe(), derive).await;
         changed.map(drop)
     }
 
@@ -307,7 +299,7 @@ impl Access {
         let description = format!("delete user {}", names.join(" "));
         let derive = |table: &AccessTable| Ok(AccessChange::DeleteUsers(existing(table)));
         let table = self
-            .change(actor, Action::DeleteUser, &description, &derive)
+            .change(actor, Action::DeleteUser, &description, derive)
             .await?;
         Ok(existing(&table).len())
     }
@@ -337,7 +329,7 @@ impl Access {
             ))
         };
         let description = if is_on { "auth enable" } else { "auth disable" };
-        self.change(actor, Action::Auth, description, &derive)
+        self.change(actor, Action::Auth, description, derive)
             .await
             .map(drop)
     }
@@ -400,12 +392,7 @@ pub(crate) async fn enable_if_required(access: Arc<Access>) {
                 .then_some(AccessChange::Enable)
                 .ok_or(invalid("it is done"))
         };
-        let enabled = access.change(
-            node,
-            Action::Auth,
-            "auth enable by the option auth",
-            &derive,
-        );
+        let enabled = access.change(node, Action::Auth, "auth enable by the option auth", derive);
         if let Err(error) = enabled.await {
             tracing::debug!(?error, "authentication is not turned on yet");
             sleep(ENABLE_PAUSE).await;

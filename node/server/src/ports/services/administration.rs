@@ -108,9 +108,9 @@ async fn execute(
                 .ok_or(AccessRefusal::NoLogin)?;
             json(&UserInfo::of(user))
         }
-        AccessRequest::AuthStatus => json(&AuthInfo::of(&*access.authorize(actor, &check).await?)),
+        AccessRequest::AuthStatus => json(&AuthInfo::of(&*access.authorize(actor, check).await?)),
         AccessRequest::ListUsers { from } => {
-            json(&users_page(&*access.authorize(actor, &check).await?, &from))
+            json(&users_page(&*access.authorize(actor, check).await?, &from))
         }
         AccessRequest::SetUser {
             name,
@@ -121,7 +121,7 @@ async fn execute(
             let mut edit =
                 UserEdit::parse(name.as_bytes(), &rules).map_err(AccessError::Invalid)?;
             let password = generate_password.then(|| access.generate_password(&mut edit));
-            access.edit_user(actor, &check, &edit, exists).await?;
+            access.edit_user(actor, check, &edit, exists).await?;
             json(&Changed { password })
         }
         AccessRequest::DeleteUser { name } => {
@@ -149,19 +149,19 @@ async fn execute(
         AccessRequest::Shards(request) => json(&shards::execute_split(port, actor, request).await?),
         AccessRequest::ShardQuery(query) => shards::execute_query(services, actor, query).await?,
         AccessRequest::Standing { id } => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             json(&nodes::standing(access, id).await?)
         }
         AccessRequest::Position => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             json(&nodes::position(access).await?)
         }
         AccessRequest::Relate { position } => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             json(&nodes::relate(access, &position).await?)
         }
         AccessRequest::Audit { first, last_count } => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             let (raft, executor) = (&port.replica.raft, &*port.executor);
             let mut page = audit_page_in_time(raft, executor, first, last_count).await?;
             if !VisibleKeys::of(&*access.rights_of(actor)?).has_all() {

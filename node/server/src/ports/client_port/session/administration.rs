@@ -67,7 +67,7 @@ pub(super) fn change_members(
         let check = |rights: &Rights| rights.check(Action::Members);
         let recorded = port
             .access
-            .record(actor, &check, &format!("members {change}"))
+            .record(actor, check, &format!("members {change}"))
             .await;
         recorded.map_err(|error| unrecorded(port, error))?;
         let answer = services.members.serve(json.clone(), deadline).await;
@@ -112,7 +112,7 @@ pub(super) fn backup(
             withheld = admit_export(port, actor, &caller, &request.selection)?;
         } else if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
             tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
-            let recorded = port.access.record(actor, &check_backup, "backup").await;
+            let recorded = port.access.record(actor, check_backup, "backup").await;
             recorded.map_err(|error| unrecorded(port, error))?;
         } else if wanted.is_some() {
             // Without a majority the record is never committed, so only this line remains.

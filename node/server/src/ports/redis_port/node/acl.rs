@@ -53,7 +53,7 @@ pub(crate) async fn acl(
     let rest = &arguments[2..];
     let check = |rights: &Rights| rights.check_command(spec, arguments);
     let table = async || {
-        let table = context.port.access.authorize(actor, &check).await;
+        let table = context.port.access.authorize(actor, check).await;
         table.map_err(access_error)
     };
     Ok(match command {
@@ -92,7 +92,7 @@ pub(crate) async fn set_user(
     let edited = context
         .port
         .access
-        .edit_user(actor, &check, &edit, None)
+        .edit_user(actor, check, &edit, None)
         .await;
     edited.map_err(access_error)?;
     Ok(Reply::ok())
@@ -105,7 +105,7 @@ pub(crate) async fn authorize(
     action: Action,
 ) -> Result<Arc<AccessTable>> {
     let check = |rights: &Rights| rights.check(action);
-    let table = context.port.access.authorize(actor, &check).await;
+    let table = context.port.access.authorize(actor, check).await;
     table.map_err(access_error)
 }
 

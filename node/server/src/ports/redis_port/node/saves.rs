@@ -58,7 +58,7 @@ pub(crate) async fn record_backup(
     let recorded = context
         .port
         .access
-        .record(actor, &check_backup, command)
+        .record(actor, check_backup, command)
         .await;
     recorded.map_err(access_error)
 }

@@ -31,7 +31,7 @@ pub(super) async fn execute(
     request: CertsRequest,
 ) -> Result<CertsInfo, AccessError> {
     access
-        .authorize(actor, &|rights| rights.check(Action::Certs))
+        .authorize(actor, |rights| rights.check(Action::Certs))
         .await?;
     let certificates = access.certificates();
     certificates.apply_decisions();
@@ -101,7 +101,7 @@ impl Session<'_> {
         let whose = node.map_or("all members".to_owned(), |node| format!("node {node}"));
         let description = format!("certs renew {whose}");
         let check = |rights: &kelp_redis::acl::Rights| rights.check(Action::Certs);
-        self.access.record(self.actor, &check, &description).await?;
+        self.access.record(self.actor, check, &description).await?;
         let members = join_all(nodes.into_iter().map(|node| async move {
             let renewed = self.certificates.ask(node, Request::Renew).await;
             self.describe(node, renewed.and_then(|chain| pem::certificates(&chain)))
@@ -278,7 +278,7 @@ impl Session<'_> {
         };
         let changed = self
             .access
-            .change(self.actor, Action::Certs, description, &derive);
+            .change(self.actor, Action::Certs, description, derive);
         changed.await.map(drop)
     }
 

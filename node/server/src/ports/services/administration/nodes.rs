@@ -17,7 +17,7 @@ pub(super) const CLUSTER_TIME_MAX: Duration = Duration::from_secs(2);
 /// Returns the feature version of the cluster.
 pub(super) async fn finish_upgrade(access: &Access, actor: Actor) -> Result<u32, AccessError> {
     let check = |rights: &Rights| rights.check(Action::Members);
-    access.authorize(actor, &check).await?;
+    access.authorize(actor, check).await?;
     let (replica, links) = access.replica_and_links();
     if replica.raft.known_features().newest < features::KNOWN_FEATURES.newest {
         let node = replica.raft.status().node;
@@ -29,7 +29,7 @@ pub(super) async fn finish_upgrade(access: &Access, actor: Actor) -> Result<u32,
     }
     let version = features::supported_by_all(replica, links).await;
     let version = version.map_err(AccessError::Unavailable)?;
-    access.record(actor, &check, "upgrade finish").await?;
+    access.record(actor, check, "upgrade finish").await?;
     let operation = Operation::RaiseFeatures { version };
     match replica.execute(&operation, CLUSTER_TIME_MAX).await {
         WriteOutcome::Done { .. } | WriteOutcome::Executed => Ok(version),

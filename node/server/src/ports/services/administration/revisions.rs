@@ -11,7 +11,7 @@ use crate::replica::proposer::outbox::WriteOutcome;
 /// Returns whether they had to be raised.
 pub(super) async fn raise(access: &Access, actor: Actor, above: u64) -> Result<bool, AccessError> {
     let check = |rights: &Rights| rights.check_all_keys(Action::Set, KeyAccess::Write);
-    access.authorize(actor, &check).await?;
+    access.authorize(actor, check).await?;
     let current = on_disk(access, |raft| raft.state().view().revision()).await?;
     if current.get() >= above {
         return Ok(false);

@@ -105,9 +105,9 @@ pub(crate) async fn execute(
     };
     // This also brings the node up to date.
     let port = &services.port;
-    port.access.authorize(actor, &check).await?;
+    port.access.authorize(actor, check).await?;
     if let Some((change, description)) = request.change()? {
-        port.access.record(actor, &check, description).await?;
+        port.access.record(actor, check, description).await?;
         log(port, change).await?;
     }
     let mut report = report::gather(port, &services.members).await;

@@ -86,7 +86,7 @@ pub(crate) async fn execute(
         ShardQuery::Slots { .. } | ShardQuery::SlotKeys { .. } | ShardQuery::Usage(_)
     ) {
         let check = |rights: &Rights| rights.check(action);
-        services.port.access.authorize(actor, &check).await?;
+        services.port.access.authorize(actor, check).await?;
     }
     let state = service.shards.state();
     let find = |shard: u32| {

@@ -49,7 +49,7 @@ pub(crate) async fn execute(
             members,
             numbers,
         } => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             let members: Vec<Member> = members.into_iter().map(Member::from).collect();
             let peers: Vec<_> = members.iter().map(|member| member.peer.as_str()).collect();
             let description = format!("shard split {shard} {}", peers.join(","));
@@ -66,18 +66,18 @@ pub(crate) async fn execute(
             )
         }
         SplitRequest::Resume => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             if !shards.is_rejoining() || shards.raft.group() != FIRST_SHARD {
                 let text =
                     "this is not the node of a shard 0 that waits after a recovery or a restore";
                 return Err(AccessError::Invalid(text.to_owned()));
             }
-            access.record(actor, &check, "shard resume --force").await?;
+            access.record(actor, check, "shard resume --force").await?;
             shards.try_rejoin(true).await?;
             return Ok(map_of(shards));
         }
         SplitRequest::Cancel { shard } => {
-            access.authorize(actor, &check).await?;
+            access.authorize(actor, check).await?;
             let state = shards.state();
             let split = state.map.splits().find(|(parent, _)| parent.get() == shard);
             let (_, split) = split.ok_or_else(|| {
@@ -93,7 +93,7 @@ pub(crate) async fn execute(
             )
         }
     };
-    access.record(actor, &check, &description).await?;
+    access.record(actor, check, &description).await?;
     Ok(with_loads(shards, &shards.change_map(change).await?).await)
 }
 
