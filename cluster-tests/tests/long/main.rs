@@ -9,7 +9,6 @@ mod backups;
 mod driver;
 mod exit_codes;
 mod home;
-mod import_export;
 mod logs;
 mod lost_majority;
 mod moves;

@@ -9,7 +9,7 @@ use std::thread;
 
 use kelp_storage::BackupFolder;
 use kelp_storage::seams::RealFs;
-use kelp_test_kit::Kelp;
+use kelp_test_kit::{Kelp, output};
 
 use crate::cluster::{TestCluster, assert_has, block_on};
 
@@ -310,4 +310,27 @@ fn strings_in_segments_are_exported_and_imported_at_any_length() {
     setup.import(&text).expect("it was exported");
     assert_eq!(setup.redis(contents), before);
     assert_eq!(setup.redis("PERSIST c; PERSIST e"), "*2 :1 :0");
+}
+
+#[test]
+fn what_spreadsheets_save_comes_in_and_deadlines_come_back() {
+    let cluster = TestCluster::start(1);
+    let kelp = cluster.kelp().with_long_timeout();
+    let rows = "\u{feff}id;name;age\r\n7;\"Ann;\r\nB.\";30\r\n;;\r\n8;-----;40\r\n";
+    let bytes: Vec<_> = rows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(kelp.path("People.CSV"), bytes).unwrap();
+    kelp.check("import People.CSV", 2, "line 1: no column 'key'");
+    kelp.succeeds("import People.CSV --key id --value name");
+    assert_eq!(kelp.succeeds("export"), "7\tAnn;\\r\\nB.\n8\t-----\n");
+
+    let mut put = kelp.command("put session");
+    output(put.args(["-----BEGIN\n", "--ttl", "1h"])).unwrap();
+    kelp.succeeds("export all.tsv --deadlines");
+    kelp.succeeds("del session");
+    kelp.succeeds("import all.tsv");
+    let left = kelp.succeeds("-o json ttl session");
+    let left: serde_json::Value = serde_json::from_str(&left).unwrap();
+    let left = left["ttl_ms"].as_u64().unwrap();
+    assert!((3_400_000..=3_600_000).contains(&left), "{left}");
+    assert_eq!(kelp.succeeds("ttl 7"), "never\n");
 }
