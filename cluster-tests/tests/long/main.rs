@@ -10,7 +10,6 @@ mod driver;
 mod exit_codes;
 mod home;
 mod logs;
-mod lost_majority;
 mod moves;
 mod operators;
 mod output;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_client::Transport as _;
-use kelp_raft::{NewCluster, RestoreError, Survivor};
+use kelp_raft::{NewCluster, RestoreError};
 use kelp_redis::{Direction, layout};
 use kelp_seams::{SystemClock, ThreadExecutor};
 use kelp_server::node::{
@@ -250,12 +250,11 @@ impl TestNode {
     }
 
     /// Makes a stopped node the only member, as `kelp recover --unsafe` does.
-    pub(crate) fn recover(&self) -> Survivor {
+    pub(crate) fn recover(&self) {
         let database = self.open_database();
         let survivor = kelp_raft::survivor(&database, GROUP).expect("it was a member");
         kelp_raft::recover(&database, GROUP, &survivor).expect("it is made the only one");
         database.close().expect("the disk does not fail");
-        survivor
     }
 
     /// Restores a backup into a stopped node's directory, as the first node of `cluster`.
