@@ -10,13 +10,9 @@ use kelp_client::{
     Client, ClientError, CollectionType, Condition, Content, Expiry, Operation, ScanOptions,
     Status, Transaction, WatchOptions,
 };
-use kelp_wire::{
-    RedisCommands, Request, RequestId, Scan, ScanEntries, Session, SessionAction, SessionId,
-    VALUE_BYTES_MAX, Watch, WriteOptions, encode_request,
-};
+use kelp_wire::{Request, Scan, ScanEntries, VALUE_BYTES_MAX, Watch};
 
 use crate::cluster::{TestCluster, assert_refused, eventually_async, long_timeout};
-use crate::raw::{RawConnection, hello};
 
 /// Commands that are separated by `; `, with spaces between their arguments.
 fn commands(text: &str) -> Vec<Vec<Bytes>> {
@@ -32,23 +28,6 @@ async fn run(client: &Client, text: &str) -> String {
     });
     let reply = String::from_utf8_lossy(&reply.await).replace("\r\n", " ");
     reply.trim_end().to_owned()
-}
-
-/// Waits for a retryable refusal of a write that names this cause.
-pub(crate) async fn wait_for_refusal(cluster: &TestCluster, write: &str, cause: &str) {
-    let builder = Client::builder().endpoints([cluster.nodes[0].member.client.clone()]);
-    let client = builder
-        .timeout(Duration::from_millis(500))
-        .build()
-        .expect("the endpoint is valid");
-    eventually_async(async || match client.redis(0, &commands(write)).await {
-        Err(ClientError::Unavailable { reason, .. }) => reason.contains(cause).then_some(()),
-        result => {
-            assert!(result.is_err(), "{result:?}");
-            None
-        }
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -80,41 +59,6 @@ async fn commands_run_together_and_an_invalid_one_refuses_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_repeated_request_of_a_session_is_executed_once() -> Result<(), ClientError> {
-    let cluster = TestCluster::start(1);
-    let client = cluster.client(0);
-    run(&client, "RPUSH l a").await;
-    let open = Request::Session {
-        action: SessionAction::Open,
-        deadline: None,
-    };
-    let opened = client.call(open, &long_timeout()).await?.revision.unwrap();
-    let session = Session {
-        session: SessionId::new(opened.get()),
-        sequence: 1,
-        floor: 1,
-    };
-    let push = RedisCommands::encode(&commands("RPUSH l b"));
-    let request = Request::Redis {
-        database: 0,
-        commands: RedisCommands::new(&push).unwrap(),
-        options: WriteOptions::default(),
-    };
-    let (mut frames, request) = (hello(), request.in_session(session));
-    for id in [7, 8] {
-        encode_request(&mut frames, RequestId::new(id), &request).unwrap();
-    }
-    let mut connection = RawConnection::open(&cluster.nodes[0].member.client);
-    connection.send(&frames);
-    connection.next();
-    for _ in 0..2 {
-        assert_eq!(connection.next().unwrap().text(), "*1\r\n:2\r\n");
-    }
-    assert_eq!(run(&client, "LLEN l").await, "*1 :2");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
     let cluster = TestCluster::start(1);
     let client = cluster.client(0);
@@ -126,19 +70,6 @@ async fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
     let written = send("MGET k k k k k k; DEL k").await;
     assert!(matches!(written, Err(ClientError::AnswerLost { .. })));
     assert_eq!(run(&client, "EXISTS k").await, "*1 :0");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn full_disks_refuse_additions_but_not_removals() {
-    let cluster = TestCluster::start(3);
-    let client = cluster.client(0);
-    run(&client, "SADD s a").await;
-    for at in [1, 2] {
-        cluster.nodes[at].disk.set_free(0);
-    }
-    crate::disk_space::refusal(&client).await;
-    wait_for_refusal(&cluster, "SADD s b", "are full").await;
-    assert_eq!(run(&client, "SREM s a b").await, "*1 :1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

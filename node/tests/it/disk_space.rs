@@ -15,7 +15,7 @@ fn short_timeout() -> RequestOptions {
 }
 
 /// Waits until a write is refused for lack of disk space, and returns the message.
-pub(crate) async fn refusal(client: &Client) -> String {
+async fn refusal(client: &Client) -> String {
     eventually_async(
         async || match client.put_with("more", "v", &short_timeout()).await {
             Err(error) if error.to_string().contains("the disks of") => {

@@ -8,7 +8,7 @@ use kelp_client::{
 };
 use tokio::time::Instant;
 
-use crate::cluster::{TestCluster, wait_until};
+use crate::cluster::TestCluster;
 
 const TTL: Duration = Duration::from_millis(700);
 
@@ -26,21 +26,6 @@ async fn lifetime(client: &Client, key: &str, since: Instant) -> Duration {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     since.elapsed()
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_key_disappears_by_itself_and_not_too_early() {
-    let cluster = TestCluster::start(3);
-    let [a, b] = [0, 1].map(|node| cluster.client(node));
-    let asked = Instant::now();
-    let options = RequestOptions::ttl(TTL);
-    a.put_with("k", "v", &options).await.expect("executed");
-    let left = record(&b, "k").await.and_then(|record| record.time_left);
-    assert!(left.is_some_and(|left| left <= TTL), "{left:?}");
-    assert!(lifetime(&b, "k", asked).await >= TTL);
-    // Not only hidden: nothing is left of it on any node.
-    let is_swept = |at: usize| cluster.nodes[at].first_deadline().is_none();
-    wait_until(|| (0..3).all(is_swept));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

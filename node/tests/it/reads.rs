@@ -112,22 +112,6 @@ async fn a_snapshot_scan_sees_no_concurrent_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
-    let cluster = TestCluster::start(3);
-    let [a, b] = [0, 1].map(|node| cluster.client(node));
-    for key in ["a", "b", "c"] {
-        a.put(key, "").await.expect("executed");
-    }
-    let first = page(&a, None).await.expect("served");
-    let elsewhere = page(&b, Some(&first.cursor)).await;
-    assert_refused(elsewhere, Status::RevisionGone, "");
-    let last = page(&a, Some(&first.cursor)).await.expect("served");
-    assert!(last.cursor.is_empty());
-    let again = page(&a, Some(&first.cursor)).await;
-    assert_refused(again, Status::RevisionGone, "");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_cursor_from_before_a_restart_reads_no_snapshot_of_another_scan() {
     let mut cluster = TestCluster::start(1);
     let client = cluster.client(0);

@@ -15,10 +15,7 @@ use kelp_seams::{SystemClock, ThreadExecutor};
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, StartError, database_options,
 };
-use kelp_state::{
-    ChainHash, ClusterId, Deadline, GroupId, LogIndex, Member, NodeId, StampMillis, StateKey,
-    StateView,
-};
+use kelp_state::{ChainHash, ClusterId, GroupId, LogIndex, Member, NodeId, StateKey, StateView};
 use kelp_storage::raft::Renewal;
 use kelp_storage::{BackupFolder, Database, Seams, WriteBatch};
 use tokio::runtime::Runtime;
@@ -194,12 +191,6 @@ impl TestNode {
         let redis = view.redis(0).expect("the state can be read");
         let count = redis.read(|store| Ok(store.scan(span, Direction::Forward).count()));
         count.expect("the state can be read")
-    }
-
-    /// The earliest key expiry.
-    pub(crate) fn first_deadline(&self) -> Option<Deadline> {
-        let start = Deadline::Clock(StampMillis::default());
-        self.view().first_deadline(start).unwrap()
     }
 
     /// The audit records, each as `user: command`.

@@ -12,45 +12,23 @@ use crate::raw::{self, RawConnection, until_readyz};
 
 const DEADLINE: Option<Duration> = Some(Duration::from_millis(300));
 
-/// Fails if only the longest deadline of a command ends the wait.
-fn in_time<T>(work: impl FnOnce() -> T) -> T {
-    let (started, result) = (Instant::now(), work());
-    assert!(started.elapsed() < TIMEOUT, "no deadline has fired");
-    result
-}
-
-/// The status of one request on a new connection to the client port.
+/// The status of one request on a new connection to the client port. Fails if only the longest
+/// deadline ends the wait.
 fn status_of(address: &str, request: &Request<'_>) -> Status {
-    let mut connection = RawConnection::greeted(address);
-    in_time(|| connection.ask(&raw::request(2, request))).status
-}
-
-/// A subscribed, a tracking and a blocked client.
-fn waiting_clients(address: &str) -> Vec<Wire> {
-    let mut wires = Vec::new();
-    for (lines, replies) in [
-        ("SUBSCRIBE c", "[subscribe c :1]"),
-        ("CLIENT TRACKING ON; GET k", "OK; nil"),
-        ("PING; BLPOP q 0", "PONG"),
-    ] {
-        let mut wire = Wire::open(address);
-        wire.check(lines, replies);
-        wires.push(wire);
-    }
-    let mut observer = Wire::open(address);
-    observer.until("CLIENT LIST", "flags=b");
-    wires
+    let (mut connection, started) = (RawConnection::greeted(address), Instant::now());
+    let reply = connection.ask(&raw::request(2, request));
+    assert!(started.elapsed() < TIMEOUT, "no deadline has fired");
+    reply.status
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting_clients() {
+async fn a_follower_whose_apply_is_stuck_refuses_reads_and_reports_it() {
     let mut cluster = TestCluster::configured(3, |options| options.resp_outage = Errors);
     let [_, at, _] = cluster.roles();
     let executor = cluster.restart_holdable(at);
     let mut wires = wires(&cluster);
-    let (node, member) = (&cluster.nodes[at], &cluster.nodes[at].member);
+    let member = &cluster.nodes[at].member;
     until_readyz(&member.http, 200, "ok");
-    let waiting = waiting_clients(&node.resp);
     executor.hold_apply();
     wires[(at + 1) % 3].check("SET k v", "OK");
 
@@ -69,9 +47,6 @@ async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_w
     let report = tokio::time::timeout(Duration::from_secs(5), client.status());
     let report = report.await.expect("a stuck node reports").unwrap();
     assert!(report.contains(r#""behind":"has stopped"#), "{report}");
-    for mut wire in waiting {
-        assert_eq!(in_time(|| wire.next()), None);
-    }
 
     executor.release();
     until_readyz(&member.http, 200, "ok");

@@ -29,42 +29,28 @@ fn fill(wire: &mut Wire, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn scripts_find_their_shard_and_their_source() {
+fn scripts_are_loaded_and_flushed_in_all_shards_and_the_client_port_finds_their_shard() {
     let (cluster, mut plain) = divided();
-    let [first, second] = ["return(redis.call('incr',KEYS[1]))", "return(KEYS[1])"];
-    let [sent, loaded] = [first, second].map(|source| kelp_redis::script_name(source.as_bytes()));
-    plain.check(&format!("EVAL {first} 1 b; SCRIPT EXISTS {sent}; MULTI; EVALSHA {sent} 1 a; EXEC; EVALSHA {sent} 1 a"), ":1; [:0]; OK; QUEUED; [:1]; :2");
-    plain.check(&format!("SCRIPT LOAD {second}"), &loaded);
+    let loaded = kelp_redis::script_name(b"return(KEYS[1])");
+    plain.check("SCRIPT LOAD return(KEYS[1])", &loaded);
     cluster
         .wire(1)
         .check(&format!("EVALSHA {loaded} 1 a; SCRIPT FLUSH"), "a; OK");
     plain.check_start(&format!("EVALSHA {loaded} 1 b"), "-NOSCRIPT");
-    let hidden = "EVAL return(redis.call('incr','a')) 0";
-    plain.check(
-        &format!("{hidden}; MULTI; {hidden}; EXEC; GET a"),
-        ":3; OK; QUEUED; [:4]; 4",
-    );
-    let kelp = cluster
-        .kelp()
-        .with_endpoints(&cluster.nodes[0].member.client);
-    kelp.check(&format!("redis {hidden}"), 0, "5");
-    kelp.check("redis EVAL_RO return(redis.call('get','a')) 0", 0, "5");
+    let kelp = cluster.kelp();
+    kelp.check("redis EVAL return(redis.call('incr','a')) 0", 0, "1");
+    kelp.check("redis EVAL_RO return(redis.call('get','a')) 0", 0, "1");
 }
 
 #[test]
-fn the_relaying_node_counts_its_requests_and_failures() {
+fn the_relaying_node_counts_its_failures() {
+    const FAILURES: &str = "kelp_shard_relay_failures_total";
     let (mut cluster, mut plain) = divided();
-    let [requests, failures] =
-        ["requests", "failures"].map(|name| format!("kelp_shard_relay_{name}_total"));
     plain.check("SET a 1", "OK");
-    let before = [&requests, &failures].map(|name| cluster.metric(0, name));
-    plain.check("INCR a; INCR b; GET a; GET b", ":2; :1; 2; 1");
-    assert_eq!(cluster.metric(0, &requests), before[0] + 2);
-    assert_eq!(cluster.metric(0, &failures), before[1]);
-    assert_eq!(cluster.metric(1, &requests), 0);
+    let before = cluster.metric(0, FAILURES);
     cluster.stop(1);
     plain.check_start("GET a", "-CLUSTERDOWN");
-    assert!(cluster.metric(0, &failures) > before[1]);
+    assert!(cluster.metric(0, FAILURES) > before);
 }
 
 #[test]

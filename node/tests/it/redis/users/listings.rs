@@ -33,7 +33,7 @@ fn listings_have_only_readable_keys() {
             assert!(["a:1", "a:2", "c", "e:1"].contains(&&*key), "{key}");
         }
         assert!(!wire.ask("INFO").contains("db0"));
-        assert_eq!(outcome(&mut wire, "CLUSTER GETKEYSINSLOT 0 1"), 'D');
+        wire.check_start("CLUSTER GETKEYSINSLOT 0 1", "-NOPERM");
     }
     let mut wire = user(&mut admin, &cluster, "v", "+@all");
     wire.check("KEYS *; DBSIZE; RANDOMKEY; SCAN 0", "[]; :0; nil; [0 []]");
