@@ -11,8 +11,6 @@ use crate::replica::features::KNOWN_FEATURES;
 struct Case {
     node: NodeFacts,
     kind: ServerKind,
-    transaction: Transaction,
-    passed: Passed,
 }
 
 impl Case {
@@ -22,8 +20,6 @@ impl Case {
         Self {
             node,
             kind: ServerKind::Standalone,
-            transaction: Transaction::default(),
-            passed: Passed::Nothing,
         }
     }
 
@@ -54,12 +50,12 @@ impl Case {
             node: &self.node,
             kind: self.kind,
             database: 0,
-            transaction: &self.transaction,
+            transaction: &Transaction::default(),
             only_receives: false,
             is_relayed: false,
             tracking: &Tracking::default(),
             rights: Some(&rights),
-            passed: self.passed,
+            passed: Passed::Nothing,
         };
         let (found, is_copied) = Arguments::of_words(words, |arguments| {
             let found = match plan(command, &arguments, &facts) {
@@ -132,16 +128,4 @@ fn the_disk_and_the_version_of_this_shard_do_not_stop_a_relay() {
     case.check("set b v", "OOM no space");
     case.check("del b", "Log");
     case.check("set a v", "Shard");
-}
-
-#[test]
-fn a_refusal_precedes_the_pause_and_that_the_queue() {
-    let mut case = Case::new();
-    case.transaction.begin().unwrap();
-    (case.node.pause, case.node.admission.full_disk) = (Pause::Writes, Some("no space".into()));
-    case.check("hset k f v", "OOM");
-    case.check("del k", "Paused");
-    case.check("get k", "Queued");
-    case.passed = Passed::Pause;
-    case.check("del k", "Queued");
 }

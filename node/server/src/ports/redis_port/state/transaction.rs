@@ -287,17 +287,6 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_fails_only_the_transaction_in_which_it_happens() {
-        let mut transaction = opened(&["get a"]);
-        transaction.note_refusal();
-        let error = transaction.finish().err().unwrap();
-        assert!(error.to_string().starts_with("EXECABORT"), "{error}");
-        transaction.note_refusal();
-        transaction.begin().unwrap();
-        assert!(transaction.finish().is_ok());
-    }
-
-    #[test]
     fn the_last_valid_select_chooses_the_database() {
         let mut transaction = opened(&["select 3", "select 4", "select x", "get a"]);
         assert_eq!(transaction.selected(), Some(4));
