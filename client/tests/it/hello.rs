@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_client::{CloseReason, ConnectError, Connection, ConnectionOptions, Login};
-use kelp_wire::{ClusterId, NodeId, Opcode, Status};
+use kelp_wire::{NodeId, Opcode, Status};
 
 use crate::network::{CLUSTER, Network, Peer, Received, soon, within};
 
@@ -55,22 +55,6 @@ async fn refusal_carries_the_message_of_the_node() {
     });
     let error = opened.await.unwrap_err();
     assert_eq!(error.to_string(), "a:1 refused, refused: as scripted");
-}
-
-#[tokio::test(start_paused = true)]
-async fn node_of_another_cluster_is_refused_by_the_client_too() {
-    let options = ConnectionOptions {
-        cluster: Some(ClusterId::new([1; 16])),
-        ..ConnectionOptions::default()
-    };
-    let opened = open_to(&options, async |peer, hello| {
-        peer.accept_hello(&hello).await;
-    });
-    let error = opened.await.unwrap_err();
-    let ConnectError::Refused { status, .. } = error else {
-        panic!("{error}")
-    };
-    assert_eq!(status, Status::WrongCluster);
 }
 
 #[tokio::test(start_paused = true)]

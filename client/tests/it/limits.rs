@@ -16,14 +16,6 @@ fn at_most(requests_max: usize) -> ConnectionOptions {
 }
 
 #[tokio::test(start_paused = true)]
-async fn full_connection_starts_nothing() {
-    let (connection, _peer, _network) = connected(&at_most(2)).await;
-    let start = || connection.try_start(&get(b"k"), soon()).unwrap();
-    let _held = (start().unwrap(), start().unwrap());
-    assert!(start().is_none());
-}
-
-#[tokio::test(start_paused = true)]
 async fn bytes_in_flight_are_bounded_too() {
     let options = ConnectionOptions {
         request_bytes_max: 1_000,

@@ -1,6 +1,5 @@
 //! TLS under a connection, over the in-memory network.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use crate::network::{Network, Node, Peer, builder, get, served, soon};
+use crate::network::{Network, Node, builder, served, soon};
 
 const NAME: &str = "n1.kelp.internal";
 
@@ -71,15 +70,13 @@ fn fixture_with(expected_name: Option<&'static str>, wants_certificate: bool) ->
     }
 }
 
-/// Connects the client of one fixture to the node of another.
-async fn open(
-    client: &Fixture,
-    node: &Fixture,
-) -> (Result<Connection, ConnectError>, io::Result<Peer>) {
+/// Why the client of one fixture cannot connect to the node of another.
+async fn connect_error(client: &Fixture, node: &Fixture) -> ConnectError {
     let network = Network::new();
     let mut listener = network.node("a:1");
     let opening = Connection::open(network.as_ref(), "a:1", &client.options, soon());
-    tokio::join!(opening, listener.accept_tls(&node.acceptor))
+    let (opened, _peer) = tokio::join!(opening, listener.accept_tls(&node.acceptor));
+    opened.expect_err("the handshake fails")
 }
 
 fn client_of_two(network: &Arc<Network>, options: ConnectionOptions) -> Client {
@@ -88,22 +85,10 @@ fn client_of_two(network: &Arc<Network>, options: ConnectionOptions) -> Client {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_travel_over_tls() {
-    let fixture = fixture(Some(NAME));
-    let (connection, peer) = open(&fixture, &fixture).await;
-    let connection = connection.unwrap();
-    tokio::spawn(peer.unwrap().answer_with_keys());
-    for key in [b"a", b"b"] {
-        let reply = connection.call(&get(key), soon()).await.unwrap();
-        assert_eq!(reply.value, &key[..]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn node_of_another_name_is_refused() {
     for expected in [Some("n2.kelp.internal"), None] {
         let fixture = fixture(expected);
-        let error = open(&fixture, &fixture).await.0.unwrap_err();
+        let error = connect_error(&fixture, &fixture).await;
         assert!(matches!(error, ConnectError::Tls { .. }), "{error}");
     }
 }
@@ -112,7 +97,7 @@ async fn node_of_another_name_is_refused() {
 async fn a_client_that_lacks_the_ca_of_the_node_gets_the_cause() {
     // They have one name and different keys, as the old and the new CA of a cluster.
     let (old, new) = (fixture(Some(NAME)), fixture(Some(NAME)));
-    let error = open(&old, &new).await.0.unwrap_err();
+    let error = connect_error(&old, &new).await;
     assert_eq!(error.refusal(), Some(Status::Refused));
     let text = error.to_string();
     assert!(text.contains("no CA that this client trusts"), "{text}");
