@@ -1,30 +1,28 @@
-//! The real file system, with the reported free space set by the test.
+//! The real file system, whose reported free space the test sets, and whose syncs it can hold.
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, RwLock, RwLockWriteGuard};
 
 use kelp_storage::seams::{RealFs, Vfs};
 use kelp_storage::testing::{Call, Hook, HookedFs};
 
-use crate::held_syncs::Syncs;
-
 /// Sentinel for unknown free space.
 const UNKNOWN: u64 = u64::MAX - 1;
 
-/// Clones share the free space setting.
+/// Clones share the free space and the hold.
 #[derive(Clone)]
 pub(crate) struct LimitedFs {
     free: Arc<AtomicU64>,
-    pub(crate) syncs: Syncs,
+    syncs: Arc<RwLock<()>>,
 }
 
 impl Default for LimitedFs {
     fn default() -> Self {
         Self {
             free: Arc::new(AtomicU64::new(u64::MAX)),
-            syncs: Syncs::default(),
+            syncs: Arc::default(),
         }
     }
 }
@@ -32,6 +30,11 @@ impl Default for LimitedFs {
 impl LimitedFs {
     pub(crate) fn into_vfs(self) -> Arc<dyn Vfs> {
         Arc::new(HookedFs::new(RealFs, self))
+    }
+
+    /// Syncs wait until the result is dropped: a stall in which leaders stay and reads work.
+    pub(crate) fn hold_syncs(&self) -> RwLockWriteGuard<'_, ()> {
+        self.syncs.write().expect("no earlier hold has panicked")
     }
 
     /// Reports the free space as unknown from now on.
@@ -48,7 +51,7 @@ impl LimitedFs {
 impl Hook for LimitedFs {
     fn before(&self, call: Call, _path: &Path) {
         if call == Call::Sync {
-            self.syncs.wait();
+            drop(self.syncs.read());
         }
     }
 

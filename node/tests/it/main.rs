@@ -23,7 +23,6 @@ mod examples;
 mod expiry;
 mod frames;
 mod heartbeats;
-mod held_syncs;
 mod holding_executor;
 mod http_logins;
 mod limited_fs;

@@ -20,7 +20,7 @@ fn a_client_that_only_closes_its_side_gets_the_element_and_one_that_is_gone_does
     });
     other.check("RPUSH l b", ":1");
     let mut gone = Wire::open(address);
-    let held = cluster.nodes[0].disk.syncs.hold();
+    let held = cluster.nodes[0].disk.hold_syncs();
     gone.start("CLIENT SETNAME gone; LPOP l");
     gone.expect("OK");
     drop(gone);
