@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use kelp_client::{ConnectError, Connection, ConnectionOptions, Login, TokioTransport};
 use kelp_server::ports::services::administration::{AccessRequest, Changed};
+use kelp_test_kit::Kelp;
 use kelp_wire::{Request, Status};
 use tokio::time::Instant;
 
@@ -82,6 +83,14 @@ async fn add_user(administrator: &Connection, name: &str, rules: &str) -> As {
     assert_eq!(status, Status::Ok, "{text}");
     let changed: Changed = serde_json::from_str(&text).unwrap();
     As::Password(name.to_owned(), changed.password.unwrap())
+}
+
+/// Runs `kelp user add`, and saves the password in the file `name`. Returns the flags of the login.
+pub(crate) fn add_login(kelp: &Kelp, name: &str, rights: &str) -> String {
+    let password = kelp.succeeds(&format!("user add {name} {rights} -o raw"));
+    let file = kelp.path(name);
+    std::fs::write(&file, password).unwrap();
+    format!("--user {name} --password-file {}", file.display())
 }
 
 pub(crate) fn set_user(name: &str, rules: &str, generate_password: bool) -> AccessRequest {

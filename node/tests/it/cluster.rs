@@ -299,9 +299,10 @@ impl TestCluster {
         nodes.for_each(|at| self.nodes[at].stop(Duration::from_millis(400)));
     }
 
-    /// Runs `kelp` against the first node, in a new folder.
+    /// Runs `kelp` against the first node, in a new folder. Only a hang reaches its timeout.
     pub(crate) fn kelp(&self) -> Kelp {
-        program().with_endpoints(&self.nodes[0].member.client)
+        let kelp = program().with_long_timeout();
+        kelp.with_endpoints(&self.nodes[0].member.client)
     }
 
     /// Writes `key` through a node.

@@ -20,7 +20,7 @@ fn numbered(text: &str, count: usize) -> String {
 #[test]
 fn get_shows_every_element_of_every_type() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     let script = format!(
         "hset h{}\nRPUSH l{}\nsadd s{}\nzadd z{}\n{}",
         numbered(" f# #", 300),
@@ -62,7 +62,7 @@ fn get_shows_every_element_of_every_type() {
 /// The output of `kelp get jobs`, if a job is popped while it waits for its reader.
 fn get_beside_a_pop(count: usize, bytes: usize) -> Output {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.succeeds("redis RPUSH jobs first");
     let (client, job) = (cluster.client(0), "j".repeat(bytes));
     block_on(async {
@@ -106,7 +106,7 @@ fn get_shows_a_list_as_it_was_at_one_time_or_fails() {
 #[test]
 fn scan_and_watch_name_a_string_whose_value_is_too_long() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.succeeds("redis SETBIT bits 200000000 1");
     assert_eq!(kelp.succeeds("scan"), "bits\t\ttype=string\n");
     kelp.check("scan -o raw", 2, "'bits' holds a very long string");
@@ -122,7 +122,7 @@ fn scan_and_watch_name_a_string_whose_value_is_too_long() {
 #[test]
 fn a_prefix_is_deleted_in_its_database_only() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.succeeds(&format!(
         "redis MSET{} q v --database 3",
         numbered(" p/# v", 1_200)
@@ -141,7 +141,7 @@ fn a_prefix_is_deleted_in_its_database_only() {
 #[test]
 fn lines_behind_multi_do_not_run_one_by_one() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     assert!(
         !kelp
             .run_with_input("shell", b"MULTI\nSET k v\nEXEC\n")
@@ -153,7 +153,7 @@ fn lines_behind_multi_do_not_run_one_by_one() {
 #[test]
 fn on_a_terminal_the_status_fits_and_q_leaves_top() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     let narrow = kelp.with_program("sh".into());
     let mut status = narrow.command("-c");
     status.arg("stty cols 80 && exec \"$0\" status");

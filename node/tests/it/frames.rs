@@ -38,43 +38,25 @@ fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
     let mut bad_magic = hello();
     bad_magic.extend_from_slice(b"GET / HTTP/1.1\r\n\r\n");
     let no_hello = request(1, &Request::Echo { value: b"hi" });
-    let cases: [(&str, BytesMut, Status, &str); 6] = [
-        ("bad magic", bad_magic, Status::BadRequest, "magic"),
-        (
-            "wrong version",
-            wrong_version,
-            Status::Unsupported,
-            "version",
-        ),
-        ("no hello", no_hello, Status::Refused, "hello"),
-        (
-            "unknown flags",
-            frame(0x03, 0x8000, b"k", 0),
-            Status::BadRequest,
-            "flags",
-        ),
-        (
-            "length over the limit",
-            frame(0x02, 0, b"k", u32::MAX),
-            Status::TooLarge,
-            "limit",
-        ),
-        (
-            "cut short and slow",
-            frame(0x02, 0, b"k", 10),
-            Status::BadRequest,
-            "complete",
-        ),
-    ];
-    for (name, bytes, status, word) in cases {
+    let unknown_flags = frame(0x03, 0x8000, b"k", 0);
+    let over_the_limit = frame(0x02, 0, b"k", u32::MAX);
+    let cut_short = frame(0x02, 0, b"k", 10);
+    for (bytes, status, word) in [
+        (bad_magic, Status::BadRequest, "magic"),
+        (wrong_version, Status::Unsupported, "version"),
+        (no_hello, Status::Refused, "hello"),
+        (unknown_flags, Status::BadRequest, "flags"),
+        (over_the_limit, Status::TooLarge, "limit"),
+        (cut_short, Status::BadRequest, "complete"),
+    ] {
         let replies = until_close(&address, &bytes);
         let errors: Vec<_> = replies
             .iter()
             .filter(|reply| reply.status != Status::Ok)
             .collect();
-        assert_eq!(errors.len(), 1, "{name}: {replies:?}");
-        assert_eq!(errors[0].status, status, "{name}: {replies:?}");
-        assert!(errors[0].text().contains(word), "{name}: {replies:?}");
+        assert_eq!(errors.len(), 1, "{word}: {replies:?}");
+        assert_eq!(errors[0].status, status, "{word}: {replies:?}");
+        assert!(errors[0].text().contains(word), "{word}: {replies:?}");
     }
     cluster.put(0, "k");
 }

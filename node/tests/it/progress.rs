@@ -161,10 +161,7 @@ fn a_node_that_is_added_to_a_development_cluster_is_followed_until_it_votes() {
 fn a_learner_is_awaited_without_a_bar_in_a_script() {
     let mut cluster = TestCluster::start(1);
     let new = cluster.newcomer(2);
-    let (kelp, member) = (
-        cluster.kelp().with_long_timeout(),
-        &cluster.nodes[new].member,
-    );
+    let (kelp, member) = (cluster.kelp(), &cluster.nodes[new].member);
     let add = format!("member add {} --client {}", member.peer, member.client);
     let mut command = kelp.command(&format!("{add} --learner --wait -o json"));
     let adding = Process::start_piped(&mut command).unwrap();

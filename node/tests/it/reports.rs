@@ -5,6 +5,7 @@ use kelp_client::{ClientError, Executed};
 use kelp_server::observe::reports::{ReportKind, ReportRequest};
 
 use crate::cluster::{TestCluster, eventually, long_timeout, wait_until};
+use crate::terminal::program;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
@@ -58,7 +59,8 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
 #[test]
 fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one() {
     let cluster = TestCluster::configured(3, |options| options.hidden = Some(3));
-    let kelp = cluster.kelp();
+    // With the default timeout, because one address does not answer.
+    let kelp = program().with_endpoints(&cluster.nodes[0].member.client);
     let sees = |line: &str| kelp.check(line, 0, "").text();
     // The nodes need some time to reach each other.
     wait_until(|| kelp.run("status").is_success());

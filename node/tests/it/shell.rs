@@ -22,7 +22,7 @@ struct User {
 impl User {
     fn of(node_count: u16) -> Self {
         let cluster = TestCluster::start(node_count);
-        let kelp = cluster.kelp().with_long_timeout();
+        let kelp = cluster.kelp();
         Self { cluster, kelp }
     }
 

@@ -1,26 +1,12 @@
 //! What `kelp` says about a wrong password, and the users that its flags create.
 
-use kelp_test_kit::Kelp;
-
 use super::*;
-
-/// A node that takes logins, and `kelp` against it.
-fn start() -> (TestCluster, Kelp) {
-    let cluster = start_with_logins(1);
-    let kelp = cluster.kelp().with_long_timeout();
-    (cluster, kelp)
-}
-
-/// Adds a user, and saves its password in a file of its name.
-fn add(kelp: &Kelp, name: &str, rights: &str) {
-    let password = kelp.succeeds(&format!("user add {name} {rights} -o raw"));
-    std::fs::write(kelp.path(name), password).unwrap();
-}
 
 #[test]
 fn a_wrong_password_is_called_wrong_with_its_origin() {
-    let (_cluster, kelp) = start();
-    add(&kelp, "app", "--role write");
+    let cluster = start_with_logins(1);
+    let kelp = cluster.kelp();
+    add_login(&kelp, "app", "--role write");
     kelp.check("login --user app --password-file app", 0, "logged in");
     kelp.check("user passwd app --user default --password-file app", 0, "");
     let wrong = "login refused: wrong password";
@@ -53,9 +39,9 @@ fn a_wrong_password_is_called_wrong_with_its_origin() {
 
 #[test]
 fn the_role_backup_takes_backups_and_does_nothing_else() {
-    let (_cluster, kelp) = start();
-    add(&kelp, "saver", "--role backup");
-    let saver = "--user saver --password-file saver";
+    let cluster = start_with_logins(1);
+    let kelp = cluster.kelp();
+    let saver = add_login(&kelp, "saver", "--role backup");
     kelp.check(&format!("backup saved {saver}"), 0, "");
     kelp.check(&format!("backup saved {saver}"), 0, "");
     for command in ["get k", "put k v", "scan", "status", "leader move 1"] {
@@ -67,12 +53,10 @@ fn the_role_backup_takes_backups_and_does_nothing_else() {
 
 #[test]
 fn flags_limit_channels_and_databases_until_a_role_replaces_the_rights() {
-    let (_cluster, kelp) = start();
-    add(
-        &kelp,
-        "shop",
-        "--role write --database 1,2 --channel shop:*",
-    );
+    let cluster = start_with_logins(1);
+    let kelp = cluster.kelp();
+    let rights = "--role write --database 1,2 --channel shop:*";
+    add_login(&kelp, "shop", rights);
     let limits = r#""channels":["&shop:*"],"databases":"db=1,2""#;
     kelp.check("user show shop -o json", 0, limits);
     let put = "put k v --user shop --password-file shop";
@@ -83,7 +67,8 @@ fn flags_limit_channels_and_databases_until_a_role_replaces_the_rights() {
 
 #[test]
 fn a_replaced_user_keeps_a_password_that_is_the_same() {
-    let (_cluster, kelp) = start();
+    let cluster = start_with_logins(1);
+    let kelp = cluster.kelp();
     let replace = |password: &str, rights: &str| {
         std::fs::write(kelp.path("password"), password).unwrap();
         kelp.succeeds(&format!(

@@ -5,13 +5,12 @@ use super::*;
 #[test]
 fn the_command_line_gets_no_key_beyond_the_globs_and_selectors_of_its_user() {
     let cluster = start_with_logins(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     for key in ["t:1:job:1", "t:1:secret", "report"] {
         cluster.put(0, key);
     }
     let rules = "--rules +@all --rules ~t:*:job:* --rules (+get --rules %R~rep*)";
-    let password = kelp.succeeds(&format!("user add app {rules} -o raw"));
-    std::fs::write(kelp.path("app"), password).unwrap();
+    let app = add_login(&kelp, "app", rules);
     let selector = "(%R~rep* resetchannels -@all +get)";
     kelp.check("user show app", 0, selector);
     kelp.check("user list -o json", 0, selector);
@@ -28,8 +27,7 @@ fn the_command_line_gets_no_key_beyond_the_globs_and_selectors_of_its_user() {
         ("export all.jsonl", 5, "ermissions"),
         ("user list", 5, "it needs the rule +acl|list"),
     ] {
-        let as_app = format!("{command} --user app --password-file app");
-        let text = kelp.check(&as_app, exit, part).text();
+        let text = kelp.check(&format!("{command} {app}"), exit, part).text();
         assert!(
             command.contains("secret") || !text.contains("secret"),
             "{text}"

@@ -79,6 +79,7 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
         }
     };
     let access = |request: AccessRequest| members(request.encode().leak());
+    let query = |query| access(AccessRequest::ShardQuery(query));
     match opcode {
         // Connecting is the hello.
         Opcode::Hello => Vec::new(),
@@ -150,33 +151,22 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
             (access(AccessRequest::Shard(ShardRequest::Disable)), "ox"),
             (access(AccessRequest::Shard(ShardRequest::Findings)), "x"),
             (access(AccessRequest::Shards(SplitRequest::Map)), "mox"),
+            (query(ShardQuery::Slots { shard: None }), "mox"),
             (
-                access(AccessRequest::ShardQuery(ShardQuery::Slots { shard: None })),
-                "mox",
-            ),
-            (
-                access(AccessRequest::ShardQuery(ShardQuery::SlotKeys {
+                query(ShardQuery::SlotKeys {
                     slots: vec![1],
                     recent: true,
-                })),
+                }),
                 "mox",
             ),
+            (query(ShardQuery::Usage(UsageQuery::default())), "rwx"),
+            (query(ShardQuery::Options { shard: 0 }), "ox"),
             (
-                access(AccessRequest::ShardQuery(ShardQuery::Usage(
-                    UsageQuery::default(),
-                ))),
-                "rwx",
-            ),
-            (
-                access(AccessRequest::ShardQuery(ShardQuery::Options { shard: 0 })),
-                "ox",
-            ),
-            (
-                access(AccessRequest::ShardQuery(ShardQuery::Audit {
+                query(ShardQuery::Audit {
                     shard: 0,
                     first: 0,
                     last_count: None,
-                })),
+                }),
                 "x",
             ),
         ],

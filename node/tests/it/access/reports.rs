@@ -42,13 +42,12 @@ async fn slow_requests_of_any_node_have_only_the_keys_that_the_user_may_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn audit_records_and_findings_show_keys_only_to_a_reader_of_all() {
     let cluster = start_with_logins(1);
-    let kelp = cluster.kelp().with_long_timeout();
-    let add = "user add watcher --role metrics,operate --rules +kelp.audit -o raw";
-    std::fs::write(kelp.path("password"), kelp.succeeds(add)).unwrap();
+    let kelp = cluster.kelp();
+    let rights = "--role metrics,operate --rules +kelp.audit";
+    let watcher = add_login(&kelp, "watcher", rights);
     let delete = Transaction::new().then(Operation::delete_range("secret:", "secret;"));
     cluster.client(0).transact(&delete).await.unwrap();
     wait_until(|| kelp.succeeds("audit").contains("secret:"));
-    let watcher = "--user watcher --password-file password";
     let records = kelp.succeeds(&format!("audit {watcher}"));
     assert!(records.contains("delete a range of keys in database 0"));
     assert!(!records.contains("secret"), "{records}");

@@ -44,7 +44,7 @@ const FILES: [(&str, &str, usize); 7] = [
 /// One node, and the program for it.
 fn start() -> (TestCluster, Kelp) {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     redis(&cluster, "PING");
     (cluster, kelp)
 }

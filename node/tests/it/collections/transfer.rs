@@ -25,7 +25,7 @@ struct Setup {
 impl Setup {
     fn new() -> Self {
         let cluster = TestCluster::start(1);
-        let program = cluster.kelp().with_long_timeout();
+        let program = cluster.kelp();
         let setup = Self { cluster, program };
         setup.import(GOLDEN).expect("the golden file is valid");
         setup
@@ -315,7 +315,7 @@ fn strings_in_segments_are_exported_and_imported_at_any_length() {
 #[test]
 fn what_spreadsheets_save_comes_in_and_deadlines_come_back() {
     let cluster = TestCluster::start(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     let rows = "\u{feff}id;name;age\r\n7;\"Ann;\r\nB.\";30\r\n;;\r\n8;-----;40\r\n";
     let bytes: Vec<_> = rows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(kelp.path("People.CSV"), bytes).unwrap();

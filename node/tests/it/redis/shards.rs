@@ -28,7 +28,7 @@ fn send(cluster: &TestCluster, request: SplitRequest) {
 
 /// Plans the split of a cluster of one. The new node does not run yet.
 fn plan(cluster: &mut TestCluster) {
-    cluster.kelp().with_long_timeout().succeeds("shard enable");
+    cluster.kelp().succeeds("shard enable");
     let at = cluster.newcomer(2);
     let members = vec![(&cluster.nodes[at].member).into()];
     send(
@@ -92,7 +92,7 @@ fn the_usage_covers_all_shards_and_counts_a_relayed_request_once() {
         );
     }
     cluster.kill(1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.check(
         &format!("usage {}", lines[0]),
         3,
@@ -123,7 +123,6 @@ fn the_cluster_mode_port_serves_its_own_slots_and_redirects_the_others() {
     plain.check("GET b; SELECT 1; GET a", "2; OK; 3");
     cluster
         .kelp()
-        .with_long_timeout()
         .check("shard disable", 5, "cannot be disabled");
 }
 
@@ -152,7 +151,7 @@ fn a_split_that_is_cancelled_in_its_suspension_leaves_all_as_it_was() {
     plain.check("KEYS *", "[a]");
     assert_has(&cluster.start_refused(1), "not a member");
     cluster.report_when(0, |report| report.members.len() == 1);
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.succeeds("shard disable");
     kelp.succeeds("backup copy");
 }
@@ -163,8 +162,7 @@ fn a_split_onto_a_disk_that_is_too_small_is_aborted_with_the_cause() {
     plan(&mut cluster);
     cluster.nodes[1].disk.set_free(0);
     cluster.start_node(1);
-    let parent = &cluster.nodes[0].member.client;
-    let kelp = cluster.kelp().with_endpoints(parent).with_long_timeout();
+    let kelp = cluster.kelp();
     let cause = "the disk of node 2 is too small";
     wait_until(|| kelp.succeeds("shard list").contains(cause));
     plain.check("SET a 1; KEYS *", "OK; [a]");

@@ -14,10 +14,7 @@ const READS_B: &str = "EVAL return(redis.call('get','b')) 1 a";
 const WRITES_B: &str = "EVAL return(redis.call('incr','b')) 1 a";
 
 fn shard(cluster: &TestCluster, command: &str) -> String {
-    cluster
-        .kelp()
-        .with_long_timeout()
-        .succeeds(&format!("shard {command}"))
+    cluster.kelp().succeeds(&format!("shard {command}"))
 }
 
 #[test]
@@ -54,10 +51,7 @@ fn every_node_refuses_from_enable_until_disable_and_after_a_restart() {
     for wire in &mut wires {
         wire.until("MSET a 1 b 2", "OK");
     }
-    cluster
-        .kelp()
-        .with_long_timeout()
-        .check("audit", 0, "shard enable");
+    cluster.kelp().check("audit", 0, "shard enable");
 }
 
 #[test]
@@ -67,7 +61,7 @@ fn the_log_refuses_what_a_node_has_accepted_that_is_behind() {
     let executor = cluster.restart_holdable(at);
     let mut wires = wires(&cluster);
     executor.hold_apply();
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     let kelp = kelp.with_endpoints(&cluster.nodes[leader].member.client);
     kelp.check(
         "shard enable",
@@ -116,7 +110,7 @@ fn the_client_port_and_the_cluster_mode_port_keep_the_rule() {
         assert_eq!(watch.next_events().await.unwrap().events.len(), 2);
         assert_eq!(snapshot("{a}").entries().await.unwrap().len(), 2);
     });
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     kelp.check(
         &format!("redis {}", READS_B.replace("EVAL", "EVAL_RO")),
         2,
@@ -129,7 +123,7 @@ fn the_client_port_and_the_cluster_mode_port_keep_the_rule() {
 #[test]
 fn a_check_refuses_nothing_and_counts_each_violation_of_all_nodes_once() {
     let (cluster, mut wires) = three();
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     let mut check = Process::start_piped(&mut kelp.command("shard check 1h -o json")).unwrap();
     let mut messages = BufReader::new(check.child().stderr.take().unwrap()).lines();
     assert!(messages.next().unwrap().unwrap().contains("watching"));

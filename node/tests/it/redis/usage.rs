@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::access::add_login;
 use crate::cluster::assert_has;
 
 /// The report, with these options.
 pub(super) fn usage(cluster: &TestCluster, options: &str) -> Value {
-    let kelp = cluster.kelp().with_long_timeout();
+    let kelp = cluster.kelp();
     serde_json::from_str(&kelp.succeeds(&format!("usage -o json {options}"))).expect("it is JSON")
 }
 
@@ -83,19 +84,14 @@ fn any_node_adds_up_all_nodes_ports_and_databases_and_names_one_that_is_down() {
 #[test]
 fn a_user_sees_only_the_keys_that_it_may_list() {
     let cluster = TestCluster::configured(2, |options| options.logins = true);
-    let (kelp, mut wire) = (cluster.kelp().with_long_timeout(), cluster.wire(1));
+    let (kelp, mut wire) = (cluster.kelp(), cluster.wire(1));
     wire.until("CONFIG SET maxmemory 0", "OK");
     wire.check(
         "MSET app:1 1 app:secret 22 secret:1 333; GET app:1",
         "OK; 1",
     );
     wire.check("SELECT 1; SET app:2 4444", "OK; OK");
-    let login = |name: &str, options: &str| {
-        let password = kelp.succeeds(&format!("user add {name} {options} -o raw"));
-        let (file, node) = (kelp.path(name), through(&cluster, 0));
-        std::fs::write(&file, password).unwrap();
-        format!("--user {name} --password-file {} {node}", file.display())
-    };
+    let login = |name: &str, rights: &str| add_login(&kelp, name, rights);
     for (name, options, keys) in [
         ("prefix", "--role read --prefix app:1", json!([["app:1"]])),
         (

@@ -61,9 +61,7 @@ fn listings_are_ordered_and_complete_through_any_node() {
     plain.check_start("KEYS *", "-TRYAGAIN a split");
     commit(&mut cluster);
     // SCAN begins again if the node of its cursor is not reached, and the link to the child was down.
-    let kelp = cluster
-        .kelp()
-        .with_endpoints(&cluster.nodes[0].member.client);
+    let kelp = cluster.kelp();
     wait_until(|| {
         !kelp
             .succeeds("shard list -o json")
@@ -207,8 +205,7 @@ fn exports_have_all_shards_and_imports_reach_them() {
     );
     let kelp = cluster
         .kelp()
-        .with_endpoints(&cluster.nodes[1].member.client)
-        .with_long_timeout();
+        .with_endpoints(&cluster.nodes[1].member.client);
     kelp.check("export all.rdb", 0, "exported 2 shards: 32 keys");
     let lines = kelp.succeeds("export --format jsonl --database 0 --without functions");
     assert!(lines.lines().is_sorted() && lines.lines().count() == 31);
