@@ -14,7 +14,7 @@ use kelp_test_kit::{
 };
 use serde_json::Value;
 
-use crate::driver::{client_of, program, report_when};
+use crate::driver::{client_of, endpoints, listeners, program, report_when};
 
 const LAST_BACKUP: &str = "kelp_node_last_backup_timestamp_seconds";
 
@@ -24,18 +24,15 @@ fn start(node_count: u16, variables: &[(&str, &str)]) -> (Kelp, DevCluster) {
     fs::create_dir(kelp.path("volume")).expect("the folder is writable");
     mount(&kelp, "volume");
     let target = kelp.path("store").display().to_string();
-    let variables = variables
-        .iter()
-        .map(|(name, value)| (*name, value.replace("STORE", &target)));
-    let variables: Vec<_> = variables.collect();
     let variables: Vec<_> = variables
         .iter()
-        .map(|(name, value)| (*name, &**value))
+        .map(|&(name, value)| match value {
+            "STORE" => (name, target.as_str()),
+            _ => (name, value),
+        })
         .collect();
     let cluster = kelp.with_variables(&variables).start_cluster(node_count);
-    let nodes = cluster.nodes().expect("it runs").into_iter();
-    let endpoints: Vec<_> = nodes.map(|node| node.client).collect();
-    (kelp.with_endpoints(&endpoints.join(",")), cluster)
+    (kelp.with_endpoints(&endpoints(&cluster)), cluster)
 }
 
 /// Makes `store` a link to `name`, in one step.
@@ -94,11 +91,9 @@ async fn restored(kelp: &Kelp, flags: &str) -> BTreeMap<Bytes, Bytes> {
         "restore store --dir restored --certs new1 {flags}"
     ));
     let port = free_ports(3);
-    let [client, peer, http] = [0, 1, 2].map(|at| format!("127.0.0.1:{}", port + at));
-    let mut node = kelp.spawn(&format!(
-        "start --dir restored --certs new1 --log error --client {client} --peer {peer} --http {http}"
-    ));
-    let found = contents(&client_of(&client)).await;
+    let start = "start --dir restored --certs new1 --log error";
+    let mut node = kelp.spawn(&format!("{start} {}", listeners(port)));
+    let found = contents(&client_of(&format!("127.0.0.1:{port}"))).await;
     node.end(Signal::TERM).expect("it is our child");
     fs::remove_dir_all(kelp.path("restored")).expect("it was restored");
     found

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_admin::status_report::StatusReport;
 use kelp_client::Client;
-use kelp_test_kit::{Kelp, PROGRAM_VARIABLE, eventually_within, kelp_program};
+use kelp_test_kit::{DevCluster, Kelp, PROGRAM_VARIABLE, eventually_within, kelp_program};
 
 /// Tests that run at once, whatever the number of test threads. Unoptimised nodes are bound by the
 /// processor, so more are not faster, and starved nodes hold elections that the tests do not expect.
@@ -52,6 +52,18 @@ pub(crate) fn wait_for_slot() {
 pub(crate) fn program() -> Kelp {
     wait_for_slot();
     Kelp::new(kelp_program().expect("it was built before"))
+}
+
+/// The flags of a node whose three ports begin at `port`.
+pub(crate) fn listeners(port: u16) -> String {
+    let (peer, http) = (port + 1, port + 2);
+    format!("--client 127.0.0.1:{port} --peer 127.0.0.1:{peer} --http 127.0.0.1:{http}")
+}
+
+/// The client addresses of all nodes, as `--endpoints` takes them.
+pub(crate) fn endpoints(cluster: &DevCluster) -> String {
+    let nodes = cluster.nodes().expect("it runs").into_iter();
+    nodes.map(|node| node.client).collect::<Vec<_>>().join(",")
 }
 
 /// A client of one node, with a timeout that only a hang reaches.

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use kelp_test_kit::{Kelp, Process, Run, Signal, free_ports, kelp_program, output};
 
-use crate::driver::program;
+use crate::driver::{listeners, program};
 
 /// Longer than any reply takes on a busy machine. Certificate errors are reported much sooner.
 const TIMEOUT: &str = "60s";
@@ -42,33 +42,17 @@ impl Fixture {
         }
     }
 
-    fn certify_node(&self, prefix: &str, node: u16) {
-        self.check(
-            &format!("certs issue --ca-dir {prefix}ca --node {node} --out {prefix}n{node}"),
-            0,
-            "",
-        );
-    }
-
     /// Creates the CA `ca` and the bundles `n1` and `client`.
     fn certify(&self, prefix: &str) {
         self.check(&format!("certs init --ca-dir {prefix}ca"), 0, "");
-        self.certify_node(prefix, 1);
-        self.check(
-            &format!("certs issue --ca-dir {prefix}ca --client app --out {prefix}client"),
-            0,
-            "",
-        );
+        for (owner, out) in [("--node 1", "n1"), ("--client app", "client")] {
+            let line = format!("certs issue --ca-dir {prefix}ca {owner} --out {prefix}{out}");
+            self.check(&line, 0, "");
+        }
     }
 }
 
-/// The flags of a node whose three ports begin at `port`.
-fn listeners(port: u16) -> String {
-    let (peer, http) = (port + 1, port + 2);
-    format!("--client 127.0.0.1:{port} --peer 127.0.0.1:{peer} --http 127.0.0.1:{http}")
-}
-
-/// The flags of a command for that node.
+/// The flags of a command for the node whose client port is `port`.
 fn reach(port: u16) -> String {
     format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}")
 }

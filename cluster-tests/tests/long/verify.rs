@@ -3,14 +3,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use kelp_test_kit::{DevCluster, Kelp, Signal, free_address, output, poll};
+use kelp_test_kit::{Kelp, Signal, free_address, output, poll};
 
-use crate::driver::program;
-
-fn endpoints(cluster: &DevCluster) -> String {
-    let nodes = cluster.nodes().expect("it runs").into_iter();
-    nodes.map(|node| node.client).collect::<Vec<_>>().join(",")
-}
+use crate::driver::{endpoints, program};
 
 fn write_hook(kelp: &Kelp, body: &str) {
     // A copy, because a file that this process has had open for writing may be busy in a child.

@@ -309,11 +309,9 @@ async fn the_restored_node_that_has_served_stays_across_restarts() {
         kelp.succeeds(&format!("restore store --dir d{id} --certs new{id}"));
     }
     let address = |id: u16, at: u16| format!("127.0.0.1:{}", port + 3 * (id - 1) + at);
-    let start = |id, join: &str| {
-        let [client, peer, http] = [0, 1, 2].map(|at| address(id, at));
-        format!(
-            "start --dir d{id} --certs new{id} --client {client} --peer {peer} --http {http} {join}"
-        )
+    let start = |id: u16, join: &str| {
+        let ports = listeners(port + 3 * (id - 1));
+        format!("start --dir d{id} --certs new{id} {ports} {join}")
     };
     let second = kelp.with_endpoints(&address(2, 0));
     let mut served = kelp.spawn(&start(2, ""));
