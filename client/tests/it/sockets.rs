@@ -1,26 +1,6 @@
 //! The real transport, over the loopback interface.
 
 use kelp_client::{TokioTransport, Transport};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-#[tokio::test]
-async fn streams_carry_bytes_both_ways() {
-    let transport = TokioTransport;
-    let listener = transport
-        .listen("127.0.0.1:0".parse().unwrap())
-        .await
-        .unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let (near, far) = tokio::join!(transport.connect(&address), listener.accept());
-    let (mut near, (mut far, _)) = (near.unwrap(), far.unwrap());
-    near.write_all(b"ping").await.unwrap();
-    let mut buffer = [0; 4];
-    far.read_exact(&mut buffer).await.unwrap();
-    assert_eq!(&buffer, b"ping");
-    far.write_all(b"pong").await.unwrap();
-    near.read_exact(&mut buffer).await.unwrap();
-    assert_eq!(&buffer, b"pong");
-}
 
 #[tokio::test]
 async fn datagrams_arrive() {

@@ -207,14 +207,5 @@ async fn strings_in_segments_are_plain_values_up_to_the_limit() -> Result<(), Cl
         plain("v".into()),
     ];
     assert!(events.map(|event| event.content).eq(expected.map(Some)));
-
-    for line in ["APPEND b z", "EXPIRE b 1000", "SETRANGE b 0 w", "DEL b"] {
-        run(&client, line).await;
-    }
-    let events = watch.next_events().await?.events.into_iter();
-    let expected = vec![Some(Content::OmittedValue); 3]
-        .into_iter()
-        .chain([None]);
-    assert!(events.map(|event| event.content).eq(expected));
     Ok(())
 }

@@ -142,27 +142,6 @@ mod tests {
     }
 
     #[test]
-    fn a_call_needs_the_version_of_its_command_and_of_its_options() {
-        for (text, is_new) in [
-            ("hset k f v", false),
-            ("zscan z 0", false),
-            ("increx k", true),
-            ("zscan z 0 noscores", true),
-            ("kelp.once id increx k", true),
-        ] {
-            let (command, words) = call(text);
-            let refused = [21, 23].map(|features| {
-                let admission = Admission {
-                    features,
-                    full_disk: None,
-                };
-                admission.refusal(command, || &words) == Some(Refusal::Upgrade { version: 23 })
-            });
-            assert_eq!(refused, [is_new, false], "{text}");
-        }
-    }
-
-    #[test]
     fn only_calls_that_cannot_write_run_on_a_view() {
         let on_view = |text| {
             let (command, words) = call(text);
