@@ -20,7 +20,7 @@ pub enum ClientError {
     #[error("request is not allowed: {0}")]
     Invalid(RequestError),
     /// No node could serve the call before its deadline. Not executed: try again later.
-    #[error("unavailable after {attempts} attempts: {reason}")]
+    #[error("unavailable after {attempts} attempt{}: {reason}", if *attempts == 1 { "" } else { "s" })]
     Unavailable {
         /// The number of attempts.
         attempts: u32,

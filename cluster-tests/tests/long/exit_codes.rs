@@ -261,7 +261,7 @@ fn refuses_wrong_restores(fixture: &Fixture) {
 /// The node wrote `key`, and does not run any more.
 fn shows_what_is_in_files(fixture: &Fixture) {
     for (line, says) in [
-        ("debug verify data", " are whole, 0 are not"),
+        ("debug verify data", " whole, 0 are not"),
         ("debug wal data", ": entry "),
         ("debug manifest data", "keyspace"),
         ("debug log data", "committed"),
@@ -308,7 +308,7 @@ fn inspects_read_only_files(fixture: &Fixture) {
     };
     allow_all(0o555, 0o444);
     for (line, exit, says) in [
-        ("debug verify data", 0, " are whole, 0 are not"),
+        ("debug verify data", 0, " whole, 0 are not"),
         ("debug log data", 0, "committed"),
         ("backup verify copy", 0, "all whole"),
         ("recover --dir data", 5, "copy the directory to where"),

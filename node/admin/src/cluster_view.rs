@@ -302,12 +302,10 @@ impl ClusterView {
         let health = match self.health {
             Health::Healthy => "healthy".to_owned(),
             Health::Degraded => "degraded: it serves, but not every node is healthy".to_owned(),
-            Health::NoQuorum => {
-                format!(
-                    "no quorum: writes are refused until {} voters are up",
-                    self.voters / 2 + 1
-                )
-            }
+            Health::NoQuorum => match self.voters / 2 + 1 {
+                1 => "no quorum: writes are refused until the voter is up".to_owned(),
+                needed => format!("no quorum: writes are refused until {needed} voters are up"),
+            },
         };
         let leader = match self.leader {
             Some(leader) => format!("leader node {leader}, can lose {} more", self.can_lose),

@@ -1,9 +1,9 @@
-//! The words of a line of `kelp shell`, and text that is safe to show on a terminal.
+//! The words of a line of `kelp shell`, and text for messages: counts, and what is safe to show.
 //!
 //! [`quote`] is the inverse of [`split`]. A quote opens only at the start of a word, so that
 //! `{"a":1}` and `it's` stay as typed. The syntax is in `docs/reference/cli.md`.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 /// Words that mean a pipe or a redirection in other shells. Taking them as keys would surprise.
 const OPERATORS: [&[u8]; 4] = [b"|", b"<", b">", b">>"];
@@ -82,13 +82,30 @@ pub fn quote_unfinished(bytes: &[u8]) -> String {
 }
 
 /// Writes `text` as one word of a POSIX shell, for a command that the user is to copy.
-pub fn for_shell(text: impl std::fmt::Display) -> String {
+pub fn for_shell(text: impl Display) -> String {
     let text = text.to_string();
     let is_plain = |letter: char| letter.is_alphanumeric() || "%+,-./:@_".contains(letter);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text;
     }
     format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// A count with a noun whose plural ends in "s", as in "1 fault" and "1,200 calls".
+pub fn counted(count: impl Display, noun: &str) -> String {
+    match grouped(count).as_str() {
+        "1" => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    }
+}
+
+/// A count of any integer type, as in 12,345.
+pub fn grouped(count: impl Display) -> String {
+    let mut digits = count.to_string();
+    for place in (1..digits.len()).rev().skip(2).step_by(3) {
+        digits.insert(place, ',');
+    }
+    digits
 }
 
 /// Escapes all that a terminal would obey or hide, except line feeds and tabs.

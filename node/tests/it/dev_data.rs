@@ -17,7 +17,8 @@ fn start(kelp: &Kelp, flags: &str) -> (Terminal, Kelp, PathBuf) {
         rest.lines().next().unwrap().trim()
     };
     let client = kelp.with_endpoints(after("KELP_ENDPOINTS="));
-    (dev, client.with_long_timeout(), after(" nodes in ").into())
+    let (_, directory) = after("\ncluster ").split_once(" in ").expect(&printed);
+    (dev, client.with_long_timeout(), directory.into())
 }
 
 fn end(dev: Terminal, signal: Signal) {

@@ -13,16 +13,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use indicatif::{HumanBytes, HumanCount};
+use indicatif::HumanBytes;
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_redis::rdb::{Dialect, JoinedFile, RdbPiece, RdbTotals, Selection};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::destination::{Destination, OutputPath};
-use crate::import::progress::count;
 use crate::record::Format;
 
 pub(crate) mod head;
@@ -177,8 +177,8 @@ impl Export<'_> {
             all => format!("{} shards", all.len()),
         };
         let amount = match self.kind {
-            FileKind::Lines(..) => count(done.records),
-            FileKind::Rdb(_) => format!("{} keys", HumanCount(totals.keys)),
+            FileKind::Lines(..) => counted(done.records, "record"),
+            FileKind::Rdb(_) => counted(totals.keys, "key"),
         };
         terminal::message(format!(
             "exported {origin}: {amount}, {} in {:.1} s",
@@ -268,7 +268,10 @@ impl Export<'_> {
                     .as_ref()
                     .map(|(database, key)| (*database, &key[..]));
                 let way_on = resume::how_to_resume(destination, last);
-                failure.hint(format!("written: {}; {way_on}", count(done.records)))
+                failure.hint(format!(
+                    "written: {}; {way_on}",
+                    counted(done.records, "record")
+                ))
             }
             _ if done.bytes == 0 => failure.hint("nothing was written"),
             _ => failure.hint("the output is incomplete: start over"),

@@ -12,6 +12,7 @@ use indicatif::HumanBytes;
 use kelp_client::{Client, ClientError, Expiry, RequestOptions};
 use kelp_command::interruption::Interruption;
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::counted;
 use kelp_command::{Environment, Exit, Failure, block_on, files, terminal};
 use kelp_seams::{SystemClock, ThreadExecutor, blocking};
 use tokio::sync::mpsc;
@@ -22,14 +23,12 @@ use crate::text::{Input, Text};
 
 mod opened;
 mod pipeline;
-pub mod progress;
 mod redis;
 mod repeats;
 pub mod undo;
 
 use opened::Opened;
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};
-use progress::count;
 use redis::{Address, Files};
 pub use redis::{RedisOptions, SourceTls};
 
@@ -241,7 +240,7 @@ async fn import(
     let started = Instant::now();
     let mut interruption = Interruption::new()?;
     let batches = read_ahead(source.reader);
-    let show = |done: Outcome| progress.show(done.offset, || count(done.records));
+    let show = |done: Outcome| progress.show(done.offset, || counted(done.records, "record"));
     let mut pipeline = Pipeline::new(clients, options.resume_from, &show);
     let stop = tokio::select! {
         stop = pipeline.run(batches) => stop,
@@ -291,7 +290,7 @@ fn conclude(
         Stop::End => {
             terminal::message(format!(
                 "imported {}, {} in {:.1} s{repeats}",
-                count(outcome.records),
+                counted(outcome.records, "record"),
                 HumanBytes(written),
                 elapsed.as_secs_f64(),
             ));
@@ -304,7 +303,7 @@ fn conclude(
                 0 => unwritten(options, &error),
                 records => Failure::usage(format!(
                     "{error}; the import has written {} before, which may be wrong: begin again at the start",
-                    count(records)
+                    counted(records, "record")
                 )),
             });
         }
@@ -315,7 +314,7 @@ fn conclude(
                 ..
             },
         ) => {
-            let records = count(outcome.records);
+            let records = counted(outcome.records, "record");
             return Err(Failure::usage(format!(
                 "{error}; the import has written {records} before: begin again at the start"
             )));
@@ -335,7 +334,7 @@ fn conclude(
     };
     Err(failure.hint(format!(
         "{} and {} bytes are surely written; continue with --resume-from {}",
-        count(outcome.records),
+        counted(outcome.records, "record"),
         outcome.offset,
         outcome.offset,
     )))

@@ -47,21 +47,3 @@ fn names(nodes: &[u16]) -> String {
     let names: Vec<_> = nodes.iter().map(|node| format!("n{node}")).collect();
     names.join(", ")
 }
-
-/// As in 12,345.
-fn grouped(count: impl std::fmt::Display) -> String {
-    let mut digits = count.to_string();
-    for place in (1..digits.len()).rev().skip(2).step_by(3) {
-        digits.insert(place, ',');
-    }
-    digits
-}
-
-/// As in "1 fault" and "1,200 calls".
-fn counted(count: usize, noun: &str) -> String {
-    format!(
-        "{} {noun}{}",
-        grouped(count),
-        if count == 1 { "" } else { "s" }
-    )
-}

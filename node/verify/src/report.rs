@@ -4,10 +4,10 @@ mod plots;
 
 use std::collections::BTreeMap;
 
+use kelp_command::words::{counted, grouped};
 use kelp_history::{Call, History, escape_html};
 
 use crate::verdict::{FaultLine, Found, Verdict};
-use crate::{counted, grouped};
 use plots::Plots;
 
 const STYLE: &str = include_str!("report/style.css");

@@ -11,6 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kelp_command::words::counted;
 use kelp_history::{
     Anomaly, Call, CallId, Finding, History, KeyLimits, KeyVerdict, Note, Operation, check_each_key,
 };
@@ -225,7 +226,8 @@ impl Verdict {
         });
         if crowded_count > checked_count / CHECKED_PER_SKIPPED {
             self.doubts.push(format!(
-                "{crowded_count} keys have too many calls, and only {checked_count} were checked"
+                "{} had too many calls, against {checked_count} checked",
+                counted(crowded_count, "key")
             ));
         }
         skipped
@@ -266,7 +268,8 @@ impl Verdict {
         }
         if foreign_count > 0 {
             self.doubts.push(format!(
-                "{foreign_count} calls belong to no workload of the run"
+                "no workload of the run has made {}",
+                counted(foreign_count, "call")
             ));
         }
         let idle = self.workloads.iter().filter(|line| line.ok < REPLIES_MIN);

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use kelp_command::words::counted;
 use kelp_seams::WallMillis;
 
 use super::{BACKDATING, CertificateSummary, names};
@@ -70,15 +71,10 @@ pub fn notice(lifetime: Duration) -> Duration {
 
 /// A time in its largest unit of which there are at least two, such as "5 hours".
 pub fn in_words(time: Duration) -> String {
-    let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
+    let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
     let unit = units.into_iter().find(|unit| time.as_secs() >= 2 * unit.0);
-    let smallest = if time.as_secs() == 1 {
-        "second"
-    } else {
-        "seconds"
-    };
-    let (seconds, name) = unit.unwrap_or((1, smallest));
-    format!("{} {name}", time.as_secs() / seconds)
+    let (seconds, name) = unit.unwrap_or((1, "second"));
+    counted(time.as_secs() / seconds, name)
 }
 
 #[cfg(test)]

@@ -29,18 +29,13 @@ pub(super) fn note(backups: &ReportedBackups) -> String {
     parts.extend(backups.is_running.then(|| "one is running".to_owned()));
     let archived = backups.archived_ms.map(age);
     parts.extend(archived.map(|age| format!("the log was archived {age} ago")));
-    parts.extend(
-        backups
-            .restorable_ms
-            .map(|at_ms| match backups.restorable_since_ms {
-                Some(since_ms) => format!(
-                    "any time from {} to {} ago can be restored",
-                    age(since_ms),
-                    age(at_ms)
-                ),
-                None => format!("the state of {} ago can be restored", age(at_ms)),
-            }),
-    );
+    if let Some(newest) = backups.restorable_ms.map(age) {
+        let oldest = backups.restorable_since_ms.map(age);
+        parts.push(match oldest.filter(|oldest| *oldest != newest) {
+            Some(oldest) => format!("any time from {oldest} to {newest} ago can be restored"),
+            None => format!("the state of {newest} ago can be restored"),
+        });
+    }
     parts.extend(
         backups
             .missing
@@ -59,6 +54,17 @@ mod tests {
     use super::super::{ClusterView, Health};
     use super::*;
     use crate::testing::up;
+
+    #[test]
+    fn a_span_whose_ends_read_alike_is_one_state() {
+        let line = note(&ReportedBackups {
+            reported_ms: 10_000,
+            restorable_since_ms: Some(1_100),
+            restorable_ms: Some(1_900),
+            ..ReportedBackups::default()
+        });
+        assert!(line.contains("the state of 8 seconds ago"), "{line}");
+    }
 
     #[test]
     fn the_line_has_the_report_of_the_leader() {

@@ -169,7 +169,8 @@ fn why_no_leader(answers: &[Answer], is_partial: bool) -> Vec<String> {
         let behind = match (longest, report.last_log) {
             (Some(longest), last) if last < Some(longest) => {
                 let entries = longest - last.unwrap_or_default();
-                format!("; its log is {entries} entries behind the longest")
+                let noun = if entries == 1 { "entry" } else { "entries" };
+                format!("; its log is {entries} {noun} behind the longest")
             }
             _ => String::new(),
         };

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::{Client, ClientError, Operation, RedisError, RequestOptions, ScanOptions};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
@@ -102,7 +103,7 @@ fn delete_prefix(target: &Target, prefix: &[u8]) -> Result<Exit, Failure> {
     });
     match deleted {
         Err(failure) if count > 0 => {
-            return Err(failure.hint(format!("{count} keys were deleted before")));
+            return Err(failure.hint(format!("it has deleted {}", counted(count, "key"))));
         }
         deleted => deleted?,
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_storage::Inspection;
 use kelp_storage::seams::RealFs;
@@ -68,11 +69,14 @@ fn verify(inspection: &Inspection) -> Result<Exit, Failure> {
     for fault in &verified.faults {
         terminal::line(fault)?;
     }
+    let verb = |is_one| if is_one { "is" } else { "are" };
     terminal::line(format!(
-        "{} tables of {} bytes are whole, {} are not",
-        verified.tables,
+        "{} of {} bytes {} whole, {} {} not",
+        counted(verified.tables, "table"),
         verified.bytes,
-        verified.faults.len()
+        verb(verified.tables == 1),
+        verified.faults.len(),
+        verb(verified.faults.len() == 1)
     ))?;
     Ok(if verified.faults.is_empty() {
         Exit::Done

@@ -12,6 +12,7 @@ use indicatif::HumanBytes;
 use kelp_backup::Repository;
 use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_server::config::settings::parse_backup_keep;
 use kelp_server::ports::services::backup;
@@ -312,8 +313,10 @@ impl BackupSummary {
             .map(|last| format!("a restore has reached revision {last}\n"));
         let details: String = spans.chain(replayed).collect();
         format!(
-            "backup of {shard}cluster {} up to revision {}: {} files, {size}, {copied}\n{details}",
-            self.cluster_id, self.revision, self.files
+            "backup of {shard}cluster {} up to revision {}: {}, {size}, {copied}\n{details}",
+            self.cluster_id,
+            self.revision,
+            counted(self.files, "file")
         )
     }
 }

@@ -25,11 +25,11 @@ use clap::Args;
 use kelp_backup::Goal;
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::erase_shown;
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_redis::rdb::{DataKinds, Selection};
 use kelp_state::GroupId;
 use kelp_state::shard::FIRST_SHARD;
-use kelp_transfer::import::progress::counted;
 use kelp_transfer::import::undo::{self, Summary, Tally, UndoClients, UndoOptions};
 use serde::Serialize;
 

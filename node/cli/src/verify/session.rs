@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_history::History;
 use kelp_verify::{
@@ -135,7 +136,7 @@ impl Session<'_> {
                 &servers,
                 format!(
                     "{} of Kelp {} on this machine (resp_outage: {outage})",
-                    nodes(count.into()),
+                    counted(count, "node"),
                     env!("CARGO_PKG_VERSION")
                 ),
                 false,
@@ -285,14 +286,6 @@ impl Session<'_> {
             history = kelp_verify::run(plan, stress, servers, nemesis, interrupted, &mut say) => Ok(history),
             failure = signalled => Err(failure),
         }
-    }
-}
-
-fn nodes(count: usize) -> String {
-    if count == 1 {
-        "1 node".to_owned()
-    } else {
-        format!("{count} nodes")
     }
 }
 

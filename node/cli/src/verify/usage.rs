@@ -8,6 +8,7 @@ use axum::http::Request;
 use axum::http::header::HOST;
 use kelp_client::{TokioTransport, Transport as _};
 use kelp_command::files;
+use kelp_command::words::counted;
 
 use crate::base::http::exchange;
 use crate::dev::cluster_file::ClusterNode;
@@ -36,12 +37,12 @@ pub(super) async fn line(node: &ClusterNode) -> io::Result<String> {
         .iter()
         .flat_map(|name| files::length(&node.data_dir.join(name)));
     Ok(format!(
-        "         n{}: {} MiB of memory, {} descriptors, {} MiB on disk in {} log files and {} tables",
+        "         n{}: {} MiB of memory, {} descriptors, {} MiB on disk in {} and {}",
         node.id,
         metric("process_resident_memory_bytes")? >> 20,
         metric("process_open_fds")?,
         lengths.sum::<u64>() >> 20,
-        count(".wal"),
-        count(".sst"),
+        counted(count(".wal"), "log file"),
+        counted(count(".sst"), "table"),
     ))
 }

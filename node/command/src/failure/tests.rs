@@ -28,6 +28,18 @@ fn a_message_is_folded_into_one_line() {
 }
 
 #[test]
+fn one_attempt_is_singular() {
+    for (attempts, part) in [(1, "after 1 attempt: "), (2, "after 2 attempts: ")] {
+        let failure = Failure::from(kelp_client::ClientError::Unavailable {
+            attempts,
+            reached: true,
+            reason: "no leader".to_owned(),
+        });
+        assert!(failure.message.contains(part), "{failure}");
+    }
+}
+
+#[test]
 fn a_reader_that_went_away_is_no_failure() {
     let gone = io::Error::from(io::ErrorKind::BrokenPipe);
     assert_eq!(Failure::output(&gone), Failure::silent(Exit::Done));

@@ -10,6 +10,12 @@ fn check(line: &str, expected: &[&[u8]]) {
 }
 
 #[test]
+fn only_a_count_of_one_is_singular() {
+    let texts = [0, 1, 101, 1_001].map(|count| counted(count, "key"));
+    assert_eq!(texts, ["0 keys", "1 key", "101 keys", "1,001 keys"]);
+}
+
+#[test]
 fn quotes_open_only_at_the_start_of_a_word_or_of_the_value_of_a_flag() {
     check(" a\t'b c'  \"d e\" ''", &[b"a", b"b c", b"d e", b""]);
     check(r#"{"a":"b"} it's"#, &[br#"{"a":"b"}"#, b"it's"]);

@@ -177,7 +177,7 @@ fn each_loss_has_the_exit_code_1_unless_a_flag_asks_for_it() {
         ("export --prefix a", 1, "the tsv lacks 1 TTL:"),
         ("export --prefix a --deadlines", 0, "a\t1\texpires_ms="),
         ("export x.rdb --prefix h", 1, "no TTL for hash fields"),
-        ("export x.rdb --prefix h --without field-ttls", 0, "1 keys"),
+        ("export x.rdb --prefix h --without field-ttls", 0, "1 key,"),
         ("export x.rdb --prefix b", 1, "lacks 1 key of the others"),
         (
             "export --format jsonl --database 1,9-99",

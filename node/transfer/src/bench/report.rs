@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use kelp_client::Executed;
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure};
 use serde::Serialize;
 
@@ -181,7 +182,10 @@ impl Report {
         };
         Err(Failure::new(
             exit,
-            format!("all {} requests failed: see `kelp status`", self.errors),
+            format!(
+                "{} failed, and none succeeded: see `kelp status`",
+                counted(self.errors, "request")
+            ),
         ))
     }
 
@@ -192,18 +196,20 @@ impl Report {
             .map_or_default(|rate| format!(", at most {rate}/s"));
         let mut lines = vec![
             format!(
-                "{} clients x {} outstanding, values of {} bytes, {} keys {}, {}% reads, {}% transactions{rate}",
-                setup.clients,
+                "{} x {} outstanding, values of {}, {} {}, {}% reads, {}% transactions{rate}",
+                counted(setup.clients, "client"),
                 setup.pipeline,
-                setup.value_bytes,
-                setup.keys,
+                counted(setup.value_bytes, "byte"),
+                counted(setup.keys, "key"),
                 setup.distribution.word(),
                 setup.read_percent,
                 setup.txn_percent,
             ),
             format!(
-                "{} operations in {:.1} s: {:.0}/s",
-                self.operations, self.seconds, self.operations_per_second
+                "{} in {:.1} s: {:.0}/s",
+                counted(self.operations, "operation"),
+                self.seconds,
+                self.operations_per_second
             ),
             format!(
                 "errors: {} not executed, {} unknown",
@@ -226,11 +232,11 @@ impl Report {
         }
         if setup.watchers > 0 {
             lines.push(format!(
-                "{} watchers saw {} changes: {:.0}/s; they missed some {} times",
-                setup.watchers,
-                self.watched_changes,
+                "{} saw {}: {:.0}/s; some were missed {}",
+                counted(setup.watchers, "watcher"),
+                counted(self.watched_changes, "change"),
                 self.watched_changes_per_second,
-                self.watch_errors
+                counted(self.watch_errors, "time")
             ));
         }
         lines.join("\n") + "\n"

@@ -1,10 +1,10 @@
 //! Turns what an export lacks into its exit code, and names the command that keeps it.
 
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_redis::rdb::{Dialect, RdbTotals};
 
 use super::FileKind;
-use crate::import::progress::counted;
 
 const AS_JSONL: &str = "`kelp export --format jsonl` keeps";
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_command::progress::Progress;
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure};
 use tokio::sync::watch;
 
 use super::losses::Omitted;
 use crate::destination::Destination;
-use crate::import::progress::count;
 
 /// Large enough for few system calls, small enough to lose little on an interruption.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -66,7 +66,10 @@ impl Output {
         self.bytes.clear();
         self.written.send_replace(self.buffered.clone());
         let Done { bytes, records, .. } = self.buffered;
-        let note = || Some(records).filter(|own| *own > 0).map_or_default(count);
+        let note = || match records {
+            0 => String::new(),
+            _ => counted(records, "record"),
+        };
         self.progress.show(bytes, note);
         Ok(())
     }

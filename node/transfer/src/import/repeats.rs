@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 
 use indicatif::HumanCount;
-
-use super::progress::count;
+use kelp_command::words::counted;
 
 /// The most keys that are remembered, each as a hash of 8 bytes: about 30 MB.
 const KEYS_MAX: usize = 2_000_000;
@@ -45,7 +44,7 @@ impl Repeats {
 
     /// The end of the import's summary; empty if there is no repeat.
     pub(super) fn summary(&self) -> String {
-        let records = count(self.count);
+        let records = counted(self.count, "record");
         match (self.count, self.is_incomplete) {
             (0, false) => String::new(),
             (_, false) => format!("; {records} repeated a key, and the last value counts"),

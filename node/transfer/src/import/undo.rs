@@ -20,6 +20,7 @@ use bytes::Bytes;
 use kelp_client::Client;
 use kelp_command::interruption::BlockingPool;
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, block_on};
 use kelp_redis::Reply;
 use kelp_seams::{Clock, SystemClock};
@@ -27,7 +28,6 @@ use tokio::sync::mpsc;
 
 use super::BATCHES_AHEAD;
 use super::pipeline::{Outcome, Pipeline, Stop};
-use super::progress::counted;
 use crate::redis_call::call;
 use records::Records;
 use sink::Copier;

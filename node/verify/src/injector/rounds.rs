@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kelp_command::words::counted;
 use kelp_history::Mark;
 use kelp_workloads::{Bulk, Random};
 
@@ -22,7 +23,7 @@ impl Injector<'_> {
     /// Waits until the data has its full size.
     pub(crate) async fn await_fill(&mut self, bulk: &Bulk) -> Option<()> {
         while let left @ 1.. = bulk.unfilled() {
-            let lack = format!("{left} keys were not written");
+            let lack = format!("{} remained unwritten", counted(left, "key"));
             self.demand(CATCH_UP_TIME_MAX, &lack, &mut |_, _| bulk.unfilled() < left)
                 .await?;
         }

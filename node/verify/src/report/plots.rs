@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kelp_command::words::grouped;
 use kelp_history::{Call, escape_html};
 
+use crate::seconds;
 use crate::verdict::{FaultLine, Found};
-use crate::{grouped, seconds};
 
 /// The area of the data, in the units of the view box.
 const LEFT: f64 = 58.0;

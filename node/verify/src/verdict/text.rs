@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use kelp_command::words::counted;
+
 use super::{Conclusion, FaultLine, Verdict};
-use crate::counted;
 
 /// The report has the proofs of further anomalies.
 const PROOFS_SHOWN: usize = 1;

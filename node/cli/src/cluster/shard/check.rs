@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kelp_admin::config::quantity::parse_duration;
 use kelp_command::interruption::Interruption;
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_server::ports::services::administration::{
     CHECK_TIME_MAX, ReportedFinding, ShardRequest, SlotRuleReport,
@@ -186,7 +187,10 @@ impl Summary {
         let listed = table(std::iter::once(head).chain(rows));
         match self.unlisted {
             0 => listed,
-            count => format!("{listed}and {count} requests with further keys or scripts\n"),
+            count => format!(
+                "{listed}and {} with further keys or scripts\n",
+                counted(count, "request")
+            ),
         }
     }
 }

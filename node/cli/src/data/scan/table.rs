@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use kelp_client::{Content, Entry, Scan, ScanOptions};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, terminal, words};
-use kelp_transfer::import::progress::counted;
 use kelp_transfer::record::escape;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use kelp_command::words::for_shell;
+use kelp_command::words::{counted, for_shell};
 
 use super::{ClusterFile, ClusterNode, Exit, Failure, Layout, Monitoring, Topology, terminal};
 use crate::cluster::shard::ORDER_ADVICE;
@@ -34,9 +34,9 @@ impl Banner<'_> {
             "ready".to_owned(),
             format!("console {}", self.console_url),
             format!(
-                "cluster {} of {} nodes in {}",
+                "cluster {} of {} in {}",
                 self.cluster.cluster_id,
-                self.cluster.nodes.len(),
+                counted(self.cluster.nodes.len(), "node"),
                 self.layout.root().display()
             ),
         ];

@@ -1,6 +1,7 @@
 //! Resumes a cluster on its old ports, because its members know each other by address. Only the
 //! Redis ports can change. The directory may have been renamed or copied.
 
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure, files};
 use kelp_seams::SystemClock;
 use kelp_server::process::{origin, removal};
@@ -29,8 +30,8 @@ pub(super) fn resume(
     let (count, first_count) = (cluster.nodes.len(), first_count(layout)?);
     let wanted = options.nodes.map(usize::from);
     if wanted.is_some_and(|wanted| wanted != count && wanted != first_count) {
-        let noun = if count == 1 { "node" } else { "nodes" };
-        return Err(mismatch(layout.root(), &format!("of {count} {noun}")));
+        let size = format!("of {}", counted(count, "node"));
+        return Err(mismatch(layout.root(), &size));
     }
     resume_ports(layout, &mut cluster, options)?;
     certificates::renew(layout, &cluster, &SystemClock::new(), &rng()?)

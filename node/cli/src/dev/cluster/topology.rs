@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use kelp_command::words::counted;
 use kelp_command::{Failure, files, terminal};
 
 use super::directory::mismatch;
@@ -52,8 +53,8 @@ impl TopologyOptions {
         let total = count.saturating_mul(nodes_per_shard);
         if total > SHARDED_NODES_MAX {
             return Err(Failure::usage(format!(
-                "{count} shards of {nodes_per_shard} nodes are more than {SHARDED_NODES_MAX} nodes: \
-                 lower --shards or --nodes"
+                "{count} shards of {} are more than {SHARDED_NODES_MAX} nodes: lower --shards or --nodes",
+                counted(nodes_per_shard, "node")
             )));
         }
         let cluster = prepare(layout, options, total)?;

@@ -73,7 +73,7 @@ fn watched_and_missed_changes_are_reported() {
         tally.count_watched(seen);
     }
     let table = report_of(tally, 3).table();
-    let line = "3 watchers saw 40 changes: 20/s; they missed some 1 times";
+    let line = "3 watchers saw 40 changes: 20/s; some were missed 1 time";
     assert!(table.contains(line), "{table}");
 }
 

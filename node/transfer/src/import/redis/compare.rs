@@ -1,6 +1,7 @@
 //! The comparison at the end of an import: every key is read back from Kelp.
 
 use bytes::Bytes;
+use kelp_command::words::counted;
 use kelp_redis::DATABASE_COUNT;
 
 use super::Result;
@@ -9,7 +10,6 @@ use super::importer::{Importer, KeyState};
 use super::live::scan_keys;
 use super::readback::{KEYS_PER_ROUND, fingerprints};
 use super::server::Server;
-use crate::import::progress::counted;
 
 /// How far the clocks of this host, the source and the cluster may differ.
 const CLOCK_SKEW_MILLIS: u64 = 1_000;

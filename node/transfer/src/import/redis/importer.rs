@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::counted;
 use kelp_command::{Exit, Failure};
 use kelp_redis::arguments::shown;
 use kelp_redis::{DATABASE_COUNT, Kind, Reply, table};
@@ -23,7 +24,6 @@ use super::fingerprint::Fingerprint;
 use super::resp::Counted;
 use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
 use crate::import::RaiseRevisions;
-use crate::import::progress::counted;
 
 /// The usual replies of this many commands fit the 64 KiB that the cluster keeps for a retry.
 const BATCH_COUNT_MAX: usize = 2_048;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use kelp_command::words::counted;
 use kelp_command::{Failure, terminal};
 use serde::Serialize;
 
-use crate::import::progress::counted;
 use crate::record::escape;
 
 /// The keys that the summary names for each action, so that it fits a screen.

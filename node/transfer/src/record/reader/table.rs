@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::io::BufRead;
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
+use kelp_command::words::counted;
 
 use super::counted::Counted;
 use super::quoting::Quoting;
@@ -177,7 +178,7 @@ impl Table {
                 if count != columns {
                     return Err(self.misshapen(
                         line,
-                        format!("{count} columns, and the header has {columns}"),
+                        format!("{}, and the header has {columns}", counted(count, "column")),
                     ));
                 }
                 return self
