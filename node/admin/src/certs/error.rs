@@ -44,7 +44,7 @@ pub enum CertsError {
         path: PathBuf,
     },
     /// The certificate is not a Kelp CA.
-    #[error("{path} is not the certificate of a Kelp authority")]
+    #[error("{path} is not the certificate of a Kelp CA")]
     NotAuthority {
         /// The certificate file.
         path: PathBuf,

@@ -118,7 +118,7 @@ pub(super) fn host_san(host: &str) -> Result<SanType, CertsError> {
     };
     let lower = host.to_ascii_lowercase();
     if is_internal_name(&lower) {
-        return refuse("names below kelp.internal are given by the authority");
+        return refuse("names below kelp.internal are given by the CA");
     }
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
     if host.is_empty() || host.len() > 253 || !host.bytes().all(allowed) {

@@ -74,8 +74,7 @@ impl TlsFiles {
             return match identity {
                 None => Ok(None),
                 Some(_) => Err(Failure::usage(
-                    "--cert needs --ca: the certificate of the cluster's authority, \
-                     ca.crt in every bundle",
+                    "--cert needs --ca: the certificate of the cluster's CA, ca.crt in every bundle",
                 )),
             };
         };

@@ -162,7 +162,7 @@ impl Steps {
             let start = start.replacen(" --join ", " \\\n    --join ", 1);
             format!(
                 "node {id} may join\n\
-                 make its certificates where the authority's key is, and copy the folder to {host}:\n  \
+                 make its certificates where the CA key is, and copy the folder to {host}:\n  \
                  {issue}\n\
                  start it there, on an empty directory:\n  \
                  {start}\n"

@@ -148,7 +148,7 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
         .and_then(|authority| authority.beside(&previous).write(&args.ca_dir))
         .map_err(|error| refused(&error))?;
     terminal::line(cluster)?;
-    terminal::message(format!("made the authority in {dir}: {next}"));
+    terminal::message(format!("made the CA in {dir}: {next}"));
     Ok(Exit::Done)
 }
 

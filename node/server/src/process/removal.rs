@@ -22,7 +22,7 @@ pub(crate) fn help(refusal: &Refusal) -> &'static str {
              list` shows why that was aborted"
         }
         Refusal::WrongCluster { .. } => {
-            "give --join the peer addresses of the cluster whose authority issued the certificate"
+            "give --join the peer addresses of the cluster whose CA issued the certificate"
         }
     }
 }
