@@ -313,6 +313,11 @@ fn refusal(error: &MemberError) -> Answer {
             ": ids are never used twice, because the cluster may still count on what the old node \
              promised",
         ),
+        MemberError::AddressTaken { .. } => (
+            Status::Refused,
+            ": if that node is dead, run `kelp member remove` with its id first; otherwise choose \
+             another address",
+        ),
         MemberError::Unheard { .. } => (
             Status::Unavailable,
             ": start it, or wait until it has caught up, and try again",

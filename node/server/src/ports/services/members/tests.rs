@@ -84,7 +84,12 @@ fn a_refusal_says_whether_anything_was_changed() {
         needed: 2,
         answering: 1,
     };
+    let taken = MemberError::AddressTaken {
+        node,
+        address: "n3:4801".to_owned(),
+    };
     for (error, status, part) in [
+        (taken, Status::Refused, "kelp member remove"),
         (lost, Status::Refused, "2 must answer, and 1 do"),
         (
             MemberError::NotMember(node),
