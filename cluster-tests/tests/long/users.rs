@@ -201,6 +201,8 @@ fn a_saved_login_is_private_and_bound_to_its_endpoints() {
         5,
         "login refused",
     );
+    let more = format!("put k v --endpoints {},{other_name}", kelp.endpoint());
+    kelp.fails(&more, 5, "not saved for localhost");
 
     let file = kelp.program.path("home/logins.json");
     let saved = fs::read_to_string(&file).unwrap();

@@ -200,6 +200,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, environment: Environment<'
 
 /// Prints the message of a failure, if it has one, and returns its exit code.
 fn report(failure: Failure) -> Exit {
+    let failure = kelp_command::refusal::with_unused_login(failure);
     if !failure.message.is_empty() {
         terminal::message(failure.message);
     }

@@ -9,6 +9,12 @@ use crate::Failure;
 /// and its refusal arrives in many places that have only the node's message.
 static PASSWORD_ORIGIN: OnceLock<String> = OnceLock::new();
 
+/// Why this process does not use a saved login or its CA, and what to do.
+static UNUSED_LOGIN: OnceLock<String> = OnceLock::new();
+
+/// Parts of the messages that a missing login or CA causes.
+const MISSING_LOGIN: [&str; 3] = ["`kelp login`", "needs a password", "--ca"];
+
 /// What a node says about a user that lacks a right.
 const DENIALS: [&str; 2] = ["has no permissions to", "No permissions to"];
 
@@ -57,6 +63,22 @@ pub fn hint(message: &str) -> Option<&'static str> {
 /// Records where the password of this process came from, for [`wrong_password`].
 pub fn note_password_origin(origin: String) {
     PASSWORD_ORIGIN.get_or_init(|| origin);
+}
+
+/// Records why a saved login does not apply to this process, for [`with_unused_login`].
+pub fn note_unused_login(reason: String) {
+    UNUSED_LOGIN.get_or_init(|| reason);
+}
+
+/// Adds why a saved login does not apply, if the failure may follow from that.
+pub fn with_unused_login(failure: Failure) -> Failure {
+    let may_follow = MISSING_LOGIN
+        .iter()
+        .any(|part| failure.message.contains(part));
+    match UNUSED_LOGIN.get() {
+        Some(reason) if may_follow => failure.hint(reason),
+        _ => failure,
+    }
 }
 
 /// The failure for a node's message, if that refuses the password which this process has sent. A node

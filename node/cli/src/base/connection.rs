@@ -11,7 +11,7 @@ use kelp_client::{
     Expiry, Login, RequestOptions, Tls, TokioTransport,
 };
 use kelp_command::failure::with_hint;
-use kelp_command::{Environment, Exit, Failure, block_on};
+use kelp_command::{Environment, Exit, Failure, block_on, refusal};
 use kelp_state::ClusterId;
 use tokio::time::Instant;
 
@@ -220,11 +220,19 @@ impl ClientArgs {
             bundle: None,
         });
         let needs_password = !login.has_password() && (login.user.is_some() || tls.cert.is_none());
-        let saved = match logins.filter(|_| needs_password) {
-            Some(path) => SavedLogins::read(&path)?.find(&endpoints),
-            None => None,
+        let logins = match logins {
+            Some(path) if needs_password => Some(SavedLogins::read(&path)?),
+            // It can only explain why the CA is missing, so a damaged file is no error.
+            Some(path) if tls.ca.is_none() => SavedLogins::read(&path).ok(),
+            _ => None,
         };
-        let saved = saved.filter(|saved| login.user.as_ref().is_none_or(|own| *own == saved.user));
+        let mut saved = logins.and_then(|logins| logins.find(&endpoints));
+        if let Some(found) = &saved
+            && let Some(reason) = found.obstacle(&endpoints, login.user.as_deref(), needs_password)
+        {
+            refusal::note_unused_login(reason);
+            saved = None;
+        }
         tls.ca = tls.ca.or_else(|| saved.as_ref()?.ca.clone());
         let timeout = self
             .timeout

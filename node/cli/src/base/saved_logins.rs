@@ -5,10 +5,13 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kelp_command::words::for_shell;
 use kelp_command::{Environment, Exit, Failure, files};
 use kelp_state::ClusterId;
 use kelp_transfer::text;
 use serde::{Deserialize, Serialize};
+
+use super::output::printable;
 
 const VERSION: u32 = 1;
 
@@ -37,6 +40,39 @@ pub(crate) struct SavedLogins {
 #[derive(Deserialize)]
 struct Versioned {
     version: u32,
+}
+
+impl SavedLogin {
+    /// Why it does not apply to a command, and what to do; `None` if it applies.
+    pub(crate) fn obstacle(
+        &self,
+        endpoints: &[String],
+        user: Option<&str>,
+        needs_password: bool,
+    ) -> Option<String> {
+        let saved_user = for_shell(printable(&self.user));
+        let ca = self.ca.as_ref().map(|ca| for_shell(ca.display()));
+        let flag = ca.map_or_default(|ca| format!(" --ca {ca}"));
+        if let Some(new) = endpoints.iter().find(|own| !self.endpoints.contains(own)) {
+            return Some(format!(
+                "the saved login is not used, because it was not saved for {new}: run \
+                 `kelp login{flag} --user {saved_user}` with the new endpoints"
+            ));
+        }
+        let cause = if user.is_some_and(|user| user != self.user) {
+            format!("it is that of {saved_user}")
+        } else if needs_password {
+            return None;
+        } else {
+            "the command has its own password or certificate".to_owned()
+        };
+        Some(match self.ca {
+            Some(_) => {
+                format!("the saved login and its CA are not used, because {cause}: give{flag}")
+            }
+            None => format!("the saved login is not used, because {cause}"),
+        })
+    }
 }
 
 impl SavedLogins {
@@ -74,10 +110,10 @@ impl SavedLogins {
         Self::decode(&bytes).map_err(|problem| unusable(&problem))
     }
 
-    /// The login that was saved for all of `endpoints`.
+    /// The login that was saved for any of `endpoints`. It may not [apply](SavedLogin::obstacle).
     pub(crate) fn find(self, endpoints: &[String]) -> Option<SavedLogin> {
         let mut logins = self.logins.into_iter();
-        logins.find(|login| endpoints.iter().all(|own| login.endpoints.contains(own)))
+        logins.find(|login| endpoints.iter().any(|own| login.endpoints.contains(own)))
     }
 
     /// Removes the logins for any of `endpoints`, and returns whether there was one.

@@ -15,12 +15,30 @@ fn the_golden_file_is_read_and_written() {
     assert_eq!(golden().encode().unwrap(), GOLDEN);
 }
 
+/// Why the golden login does not apply to its second endpoint and `other`.
+fn obstacle(other: &str, user: Option<&str>, needs_password: bool) -> Option<String> {
+    let endpoints = ["10.0.0.2:4800", other].map(str::to_owned);
+    let login = golden().find(&endpoints).unwrap();
+    login.obstacle(&endpoints, user, needs_password)
+}
+
 #[test]
 fn a_login_is_used_only_if_it_was_saved_for_every_endpoint() {
-    let is_used = |endpoints: [&str; 2]| golden().find(&endpoints.map(str::to_owned)).is_some();
-    assert!(is_used(["10.0.0.2:4800", "10.0.0.1:4800"]));
-    assert!(is_used(["10.0.0.2:4800", "10.0.0.2:4800"]));
-    assert!(!is_used(["10.0.0.2:4800", "10.0.0.3:4800"]));
+    assert_eq!(obstacle("10.0.0.1:4800", None, true), None);
+    assert_eq!(obstacle("10.0.0.2:4800", Some("ann"), true), None);
+    let reason = obstacle("10.0.0.3:4800", None, true).unwrap();
+    let remedy = "10.0.0.3:4800: run `kelp login --ca /etc/kelp/ca.crt --user ann`";
+    assert!(reason.contains(remedy), "{reason}");
+    assert!(golden().find(&["10.0.0.3:4800".to_owned()]).is_none());
+}
+
+#[test]
+fn another_user_or_password_needs_the_ca_again() {
+    for (user, needs_password, cause) in [("bob", true, "of ann"), ("ann", false, "own password")] {
+        let reason = obstacle("10.0.0.1:4800", Some(user), needs_password).unwrap();
+        assert!(reason.contains(cause), "{reason}");
+        assert!(reason.ends_with("give --ca /etc/kelp/ca.crt"), "{reason}");
+    }
 }
 
 #[test]
