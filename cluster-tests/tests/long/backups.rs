@@ -349,7 +349,7 @@ async fn each_generation_can_be_restored() {
     kelp.check(
         "restore single --dir d --certs new1 --until 1",
         5,
-        "leave out --until",
+        "which has one state",
     );
     kelp.check("backup store --force", 2, "never replaced");
     kelp.check("backup store --keep 0", 2, "from 1 to");

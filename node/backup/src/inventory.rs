@@ -90,6 +90,12 @@ impl Inventory {
         self.has_marker
     }
 
+    /// Whether a cluster archives its log here, or has done so. It needs [`Scope::All`].
+    pub fn has_archive(&self) -> bool {
+        let is_announced = self.listed.iter().any(|own| own.is_archived);
+        is_announced || !self.segments.is_empty() || self.origin.is_some()
+    }
+
     /// Whether damaged bytes were found in a table. A new generation would reuse it.
     pub fn has_damaged_table(&self) -> bool {
         !self.damaged_tables.is_empty()

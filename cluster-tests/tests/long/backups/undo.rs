@@ -302,13 +302,19 @@ async fn an_undo_needs_the_users_rights_and_the_backups_of_its_cluster() {
     put(&kelp, "secret");
     kelp.succeeds("backup single");
     flush(&cluster, "flushall");
-    let undo = "undo single --scratch .";
+    let until = format!(
+        "--until {}",
+        json(&kelp, "backup verify single")["revision"]
+    );
+    let advice = kelp.check("undo single", 2, "nothing was changed").text();
+    assert!(advice.contains("undo single --until revision:"), "{advice}");
+    let undo: &str = &format!("undo single {until} --scratch .");
 
     let (other, _cluster) = start(1, &[]);
-    let foreign = format!("undo {} --scratch .", kelp.path("single").display());
+    let foreign = undo.replace("single", &kelp.path("single").display().to_string());
     other.check(&foreign, 5, "the backups are of cluster");
     other.check(&format!("{foreign} --other-cluster"), 0, "copied 3 keys");
-    kelp.check("undo single --scratch absent", 2, "--scratch");
+    kelp.check(&format!("{undo}/absent"), 2, "--scratch");
 
     let password = "a-long-enough-password";
     let user = |name: &str, flags: &str| {

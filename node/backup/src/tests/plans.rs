@@ -80,6 +80,15 @@ fn a_damaged_generation_is_passed_over_only_if_the_archive_makes_up_for_it() {
 }
 
 #[test]
+fn an_archive_is_known_before_its_first_segment() {
+    assert!(inventory(&[10], &[(10, 15)]).has_archive());
+    let mut target = inventory(&[10], &[]);
+    assert!(!target.has_archive());
+    target.listed[0].is_archived = true;
+    assert!(target.has_archive());
+}
+
+#[test]
 fn an_idle_archive_reaches_later_times_and_shows_a_lost_last_segment() {
     let mut idle = inventory(&[10], &[(10, 15)]);
     assert!(

@@ -89,7 +89,7 @@ write. No key is deleted, and users, settings and functions stay as they are. Af
 Ctrl-C, run the same command again.
 
 Without --until it changes nothing, and shows the command for each of the last large deletions.
-Only a single backup, which has one state, needs no --until.
+If the backups have no log archive, that command names the last backup before the deletion.
 
 Examples:
   kelp undo s3://backups/shop                     find the FLUSHALL
@@ -119,9 +119,13 @@ struct Report<'a> {
 pub(crate) fn run(args: UndoArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let place = Place::open(&args.backup, false, context.environment)?;
     let mut target = args.client.resolve(context)?;
-    if args.until.is_none() && matches!(place, Place::Generations(_)) {
-        return Err(deletions::advice(&target, &args.backup));
-    }
+    let Some(until) = args.until else {
+        terminal::message(deletions::advice(&target, &place, &args.backup)?);
+        return Err(Failure::usage(
+            "--until must name the last change to keep, by its revision or by a time such as \
+             2026-03-01T14:05:00Z; nothing was changed",
+        ));
+    };
     let databases = Some(args.database).filter(|ranges| !ranges.is_empty());
     let selection = Selection {
         databases: databases.map(|ranges| ranges.into_iter().flatten().collect::<BTreeSet<_>>()),
@@ -141,7 +145,7 @@ pub(crate) fn run(args: UndoArgs, context: Context<'_>) -> Result<Exit, Failure>
             target,
             backups: Backups {
                 place,
-                until: args.until,
+                until,
                 cluster: (!args.other_cluster).then_some(own),
             },
             selection,

@@ -42,7 +42,7 @@ impl Origin {
             .map_err(Failure::usage)?;
         if until.is_some_and(|until| until != Until::Revision(Revision::new(backup.revision))) {
             return Err(Failure::refused(format!(
-                "{} is a single backup, which has only revision {}: leave out --until",
+                "{} is a single backup, which has one state: `--until revision:{}` names it",
                 path.display(),
                 backup.revision
             )));

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_backup::{Repository, Target, is_shard_folder, shard_path};
+use kelp_backup::{Point, Repository, Scope, Target, is_shard_folder, shard_path};
 use kelp_command::{Environment, Failure};
 use kelp_state::shard::FIRST_SHARD;
-use kelp_state::{GroupId, StateError, StateView};
+use kelp_state::{GroupId, Revision, StateError, StateView};
 use kelp_storage::BackupFolder;
 use kelp_storage::seams::RealFs;
 
@@ -57,6 +57,27 @@ impl Place {
             Ok(_) => Ok(vec![FIRST_SHARD]),
             // A file is damaged, or the backup is of an embedded database.
             Err(_) => self.verify().map(|_| vec![FIRST_SHARD]),
+        }
+    }
+
+    /// The states of one shard that can be restored, oldest first; `None` if a log archive also has
+    /// those between and after them.
+    pub(crate) fn separate_states(&self) -> Result<Option<Vec<Point>>, Failure> {
+        match self {
+            Self::Single(path) => {
+                let backup = folder(path)
+                    .read()
+                    .map_err(|error| backup_failure(&error))?;
+                Ok(Some(vec![Point {
+                    revision: Revision::new(backup.revision),
+                    time_ms: backup.taken.get(),
+                }]))
+            }
+            Self::Generations(repository) => {
+                let inventory = generations::wait(repository.inventory(Scope::All))?;
+                let states = inventory.coverage().spans.into_iter().map(|span| span.from);
+                Ok((!inventory.has_archive()).then(|| states.collect()))
+            }
         }
     }
 

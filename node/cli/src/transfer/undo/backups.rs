@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kelp_backup::{Goal, Point};
+use kelp_backup::{Goal, Point, Scope};
 use kelp_command::{Failure, block_on, terminal};
 use kelp_raft::Until;
 use kelp_seams::{Clock, SystemClock};
@@ -21,7 +21,7 @@ const POLL_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Backups {
     pub(super) place: Place,
-    pub(super) until: Option<Goal>,
+    pub(super) until: Goal,
     /// Whose backups they must be; `None` accepts any.
     pub(super) cluster: Option<ClusterId>,
 }
@@ -30,7 +30,7 @@ impl Backups {
     pub(super) fn find(&self, shard: GroupId) -> Result<Origin, Failure> {
         let mut waited = Duration::ZERO;
         loop {
-            let found = Origin::find(self.place.of_shard(shard), shard, self.until.as_ref());
+            let found = Origin::find(self.place.of_shard(shard), shard, Some(&self.until));
             let failure = match found {
                 Ok(origin) => return self.check_owner(origin.backup()).map(|()| origin),
                 Err(failure) => failure,
@@ -66,7 +66,7 @@ impl Backups {
     /// Refuses one revision for several shards.
     pub(super) fn check_holds_for_all_shards(&self) -> Result<(), Failure> {
         match self.until {
-            Some(Goal::Number(_) | Goal::Exact(Until::Revision(_))) => Err(Failure::usage(
+            Goal::Number(_) | Goal::Exact(Until::Revision(_)) => Err(Failure::usage(
                 "the cluster had several shards, and a revision is that of one: give a time, \
                  SHARD:REVISION for each as `kelp audit` shows it, or --shard",
             )),
@@ -83,17 +83,20 @@ impl Backups {
             return Ok(None);
         };
         self.check_owner(&newest.generation().backup)?;
+        if !generations::wait(repository.inventory(Scope::All))?.has_archive() {
+            return Ok(None);
+        }
         let end = newest.reach();
         let time_ms_max = SystemClock::new().wall().get() + TIME_WAIT_MAX.as_secs() * 1_000;
-        Ok(match self.until.as_ref().map(|goal| goal.of_shard(shard)) {
-            Some(Ok(Until::Revision(revision))) if revision > end.revision => {
+        Ok(match self.until.of_shard(shard) {
+            Ok(Until::Revision(revision)) if revision > end.revision => {
                 Some((end, REVISION_WAIT_MAX))
             }
-            Some(Ok(Until::Time(time_ms))) if time_ms > time_ms_max => {
+            Ok(Until::Time(time_ms)) if time_ms > time_ms_max => {
                 let text = "the time of --until is in the future: check its zone";
                 return Err(Failure::usage(text));
             }
-            Some(Ok(Until::Time(time_ms))) if time_ms > end.time_ms => Some((end, TIME_WAIT_MAX)),
+            Ok(Until::Time(time_ms)) if time_ms > end.time_ms => Some((end, TIME_WAIT_MAX)),
             _ => None,
         })
     }
