@@ -60,7 +60,7 @@ impl SavedLogin {
             ));
         }
         let cause = if user.is_some_and(|user| user != self.user) {
-            format!("it is that of {saved_user}")
+            format!("the command names another user than {saved_user}")
         } else if needs_password {
             return None;
         } else {

@@ -34,7 +34,8 @@ fn a_login_is_used_only_if_it_was_saved_for_every_endpoint() {
 
 #[test]
 fn another_user_or_password_needs_the_ca_again() {
-    for (user, needs_password, cause) in [("bob", true, "of ann"), ("ann", false, "own password")] {
+    for (user, needs_password, cause) in [("bob", true, "than ann"), ("ann", false, "own password")]
+    {
         let reason = obstacle("10.0.0.1:4800", Some(user), needs_password).unwrap();
         assert!(reason.contains(cause), "{reason}");
         assert!(reason.ends_with("give --ca /etc/kelp/ca.crt"), "{reason}");
