@@ -42,124 +42,66 @@ pub struct Value {
     pub origin: Origin,
 }
 
-/// An error in a configuration file.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FileError {
-    /// Not TOML.
-    #[error("{path}: {message}", path = path.display())]
-    Syntax {
-        /// The file.
-        path: PathBuf,
-        /// The parser's message, with line and column.
-        message: String,
-    },
-    /// An unknown key.
-    #[error("{path}: unknown key '{key}'{hint}", path = path.display())]
-    UnknownKey {
-        /// The file.
-        path: PathBuf,
-        /// The key.
-        key: String,
-        /// The nearest known key, as a suggestion.
-        hint: String,
-    },
-    /// A value of the wrong TOML type.
-    #[error("{path}: '{key}' must be {expected}", path = path.display())]
-    WrongType {
-        /// The file.
-        path: PathBuf,
-        /// The key.
-        key: String,
-        /// The expected type.
-        expected: &'static str,
-    },
-}
-
-/// The values of each layer, before merging.
+/// The values of the layers so far. Each added layer is below the earlier ones.
 #[derive(Debug, Default)]
 pub struct Layers {
-    flags: BTreeMap<&'static str, String>,
-    environment: BTreeMap<&'static str, String>,
-    file: BTreeMap<&'static str, String>,
-    path: PathBuf,
+    values: BTreeMap<&'static str, Value>,
 }
 
 impl Layers {
     /// Starts with the flags of the command line, by option name.
     pub fn with_flags(flags: BTreeMap<&'static str, String>) -> Self {
-        Self {
-            flags,
-            ..Self::default()
+        let mut layers = Self::default();
+        for (name, text) in flags {
+            layers.add(name, text, Origin::Flag(format!("--{name}")));
         }
+        layers
     }
 
     /// Adds the environment variables. An empty variable counts as unset.
     pub fn add_environment(&mut self, lookup: &dyn Fn(&str) -> Option<String>) {
         for spec in OPTIONS {
             if let Some(text) = lookup(&spec.variable()).filter(|text| !text.is_empty()) {
-                self.environment.insert(spec.name, text);
+                self.add(spec.name, text, Origin::Environment(spec.variable()));
             }
         }
     }
 
     /// Adds `text`, the contents of the TOML file at `path`, and returns all errors in it.
-    pub fn add_file(&mut self, path: &Path, text: &str) -> Vec<FileError> {
-        path.clone_into(&mut self.path);
+    pub fn add_file(&mut self, path: &Path, text: &str) -> Vec<String> {
+        let file = path.display();
         let table = match text.parse::<toml::Table>() {
             Ok(table) => table,
-            Err(error) => {
-                return vec![FileError::Syntax {
-                    path: path.to_owned(),
-                    message: error.to_string(),
-                }];
-            }
+            Err(error) => return vec![format!("{file}: {error}")],
         };
         let mut faults = Vec::new();
         for (key, value) in table {
             let Some(spec) = OPTIONS.iter().find(|spec| spec.key() == key) else {
-                faults.push(FileError::UnknownKey {
-                    path: path.to_owned(),
-                    hint: suggestion(&key),
-                    key,
-                });
+                faults.push(format!("{file}: unknown key '{key}'{}", suggestion(&key)));
                 continue;
             };
             match text_of(spec, &value) {
-                Ok(text) => {
-                    self.file.insert(spec.name, text);
-                }
-                Err(expected) => faults.push(FileError::WrongType {
-                    path: path.to_owned(),
-                    key,
-                    expected,
-                }),
+                Ok(text) => self.add(spec.name, text, Origin::File(path.to_owned())),
+                Err(expected) => faults.push(format!("{file}: '{key}' must be {expected}")),
             }
         }
         faults
     }
 
-    /// Takes for each option the value of the highest layer that has one.
-    pub fn merge(&self) -> Merged {
-        let mut values = BTreeMap::new();
+    /// Adds the defaults as the lowest layer.
+    pub fn merge(mut self) -> Merged {
         for spec in OPTIONS {
-            let flag = self
-                .flags
-                .get(spec.name)
-                .map(|text| (text.clone(), Origin::Flag(format!("--{}", spec.name))));
-            let environment = || {
-                let text = self.environment.get(spec.name)?;
-                Some((text.clone(), Origin::Environment(spec.variable())))
-            };
-            let file = || {
-                let text = self.file.get(spec.name)?;
-                Some((text.clone(), Origin::File(self.path.clone())))
-            };
-            let default = || Some((spec.default?.to_owned(), Origin::Default));
-            if let Some((text, origin)) = flag.or_else(environment).or_else(file).or_else(default) {
-                values.insert(spec.name, Value { text, origin });
+            if let Some(text) = spec.default {
+                self.add(spec.name, text.to_owned(), Origin::Default);
             }
         }
-        Merged { values }
+        Merged {
+            values: self.values,
+        }
+    }
+
+    fn add(&mut self, name: &'static str, text: String, origin: Origin) {
+        self.values.entry(name).or_insert(Value { text, origin });
     }
 }
 

@@ -71,7 +71,6 @@ impl OptionArgs {
                 text = text.replace('\r', "\n");
             }
             let faults = layers.add_file(&path, &text);
-            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
             if !faults.is_empty() {
                 return Err(Failure::usage(faults.join("; ")));
             }

@@ -12,7 +12,7 @@ fn layers() -> Layers {
         "KELP_NAME" => Some(String::new()),
         _ => None,
     });
-    assert_eq!(layers.add_file(Path::new("kelp.toml"), FILE), []);
+    assert_eq!(layers.add_file(Path::new("kelp.toml"), FILE), [""; 0]);
     layers
 }
 
@@ -48,11 +48,10 @@ fn an_empty_variable_counts_as_not_given() {
 #[test]
 fn every_fault_of_a_file_is_listed_with_a_hint() {
     let mut layers = Layers::default();
-    let faults = layers.add_file(
+    let mut lines = layers.add_file(
         Path::new("kelp.toml"),
         "election-min = \"1s\"\nclient = 4800\ninsecure = \"yes\"\njoin = \"a:1\"\nport = 1\n",
     );
-    let mut lines: Vec<String> = faults.iter().map(ToString::to_string).collect();
     lines.sort();
     assert_eq!(
         lines,
@@ -70,7 +69,5 @@ fn every_fault_of_a_file_is_listed_with_a_hint() {
 fn a_file_that_is_not_toml_names_the_line() {
     let mut layers = Layers::default();
     let faults = layers.add_file(Path::new("kelp.toml"), "client = \n");
-    assert!(
-        matches!(&faults[..], [FileError::Syntax { message, .. }] if message.contains("line 1"))
-    );
+    assert!(matches!(&faults[..], [message] if message.contains("line 1")));
 }
