@@ -17,12 +17,13 @@ pub use backups::ReportedBackups;
 pub use setup::ReportedSetup;
 
 /// The current Raft role of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReportedRole {
     /// Leads.
     Leader,
     /// Follows a leader, or waits for one.
+    #[default]
     Follower,
     /// Stands for election.
     Candidate,
@@ -59,7 +60,7 @@ impl ReportedMember {
 }
 
 /// The state of another member from its UDP heartbeats. Null means unknown or stale.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedHeartbeat {
     /// The other member.
     pub peer: u16,
@@ -136,7 +137,7 @@ pub struct ReportedLink {
 }
 
 /// The report of one node. Indexes are log indexes, which start at 0; null means none yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct StatusReport {
     /// 32 hexadecimal digits.
@@ -148,7 +149,6 @@ pub struct StatusReport {
     /// Its term.
     pub term: u64,
     /// The node that it last voted for.
-    #[serde(default)]
     pub voted_for: Option<u16>,
     /// The leader that it knows and has heard of lately.
     pub leader: Option<u16>,
@@ -166,7 +166,6 @@ pub struct StatusReport {
     /// Whether it is shutting down.
     pub stopping: bool,
     /// The reason why it refuses writes that add data; null if it accepts them.
-    #[serde(default)]
     pub no_room: Option<String>,
     /// Its outgoing snapshot transfers.
     #[serde(default)]
@@ -174,7 +173,6 @@ pub struct StatusReport {
     /// All members, in the order of their ids.
     pub members: Vec<ReportedMember>,
     /// The index of the log entry with this membership.
-    #[serde(default)]
     pub members_since: Option<u64>,
     /// Whether a change of the voters is in progress.
     #[serde(default)]
@@ -189,7 +187,6 @@ pub struct StatusReport {
     /// a majority answered it.
     pub hears_leader: bool,
     /// On the leader, the members that answer its messages, itself included; null elsewhere.
-    #[serde(default)]
     pub answering: Option<Vec<u16>>,
     /// The links to all other members.
     #[serde(default)]
@@ -198,10 +195,9 @@ pub struct StatusReport {
     #[serde(default)]
     pub disk_full: bool,
     /// Seconds until the node's certificate expires, by its own clock; negative after expiry.
-    #[serde(default)]
     pub certificate_left_s: Option<i64>,
     /// `everysec` or `no`; absent if every write is synced before its reply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub relaxed_sync: Option<String>,
     /// Whether the cluster is open.
     #[serde(default)]
@@ -210,22 +206,22 @@ pub struct StatusReport {
     #[serde(default)]
     pub version: String,
     /// The seconds for which the certificate of `certificate_left_s` was issued.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_lifetime_s: Option<u64>,
     /// Why the node is too far behind its leader to answer reads; absent if it is not.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<String>,
     /// The number of its Redis port; absent without one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub redis_port: Option<u16>,
     /// The feature version in use, while the node keeps the cluster from a newer one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub held_at: Option<u32>,
     /// Absent without the option `backup_to`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub backups: Option<ReportedBackups>,
     /// The options that all voters should share. Absent on a node of 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<ReportedSetup>,
 }
 

@@ -4,9 +4,7 @@
 pub mod certs;
 
 use crate::cluster_view::Answer;
-use crate::status_report::{
-    ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedRole, StatusReport,
-};
+use crate::status_report::{ReportedHeartbeat, ReportedMember, ReportedRole, StatusReport};
 
 pub(crate) fn member(id: u16) -> ReportedMember {
     let port = 4790 + 10 * id;
@@ -27,17 +25,8 @@ pub(crate) fn heard(peer: u16) -> ReportedHeartbeat {
         age_ms: Some(30 + u64::from(peer)),
         round_trip_us: Some(185),
         lost_permille: Some(12),
-        lost_there_permille: None,
         clock_offset_ms: Some(1),
-        role: None,
-        term: None,
-        committed: None,
-        applied: None,
-        sync_age_ms: None,
-        sync_p99_us: None,
-        disk_free_bytes: None,
-        memory_bytes: None,
-        version: None,
+        ..ReportedHeartbeat::default()
     }
 }
 
@@ -60,29 +49,12 @@ pub fn up(id: u16, leader: Option<u16>) -> Answer {
             last_log: Some(12),
             committed: Some(12),
             applied: Some(12 - u64::from(id)),
-            chain_hash: String::new(),
-            stopping: false,
-            no_room: None,
-            sending: Vec::new(),
             members: (1..=3).map(member).collect(),
             members_since: Some(0),
-            members_changing: false,
             heartbeats: (1..=3).filter(|peer| *peer != id).map(heard).collect(),
-            quarantined: Vec::new(),
             hears_leader: leader.is_some(),
-            answering: None,
-            links: Vec::new(),
-            disk_full: false,
-            certificate_left_s: None,
-            relaxed_sync: None,
-            access: ReportedAccess::default(),
             version: "0.4.0".to_owned(),
-            certificate_lifetime_s: None,
-            behind: None,
-            redis_port: None,
-            held_at: None,
-            backups: None,
-            setup: None,
+            ..StatusReport::default()
         }),
         failure: None,
         reported: Vec::new(),
