@@ -255,6 +255,7 @@ fn prepare(layout: &Layout, options: &DevOptions, count: u16) -> Result<ClusterF
     Ok(ClusterFile {
         cluster_id: authority.cluster().to_string(),
         nodes,
+        console: None,
     })
 }
 

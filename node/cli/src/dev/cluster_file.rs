@@ -21,6 +21,9 @@ pub(crate) struct ClusterFile {
     pub(crate) cluster_id: String,
     /// In the order of their ids.
     pub(crate) nodes: Vec<ClusterNode>,
+    /// The address of the console while it is served. That of an earlier supervisor is not read.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) console: Option<String>,
 }
 
 /// One node; addresses are `host:port`.
@@ -63,15 +66,6 @@ impl ClusterNode {
     }
 }
 
-/// `console` is no field of [`ClusterFile`], because programs construct that by its fields.
-#[derive(Serialize)]
-struct WithConsole<'a> {
-    #[serde(flatten)]
-    cluster: &'a ClusterFile,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    console: Option<&'a str>,
-}
-
 impl ClusterFile {
     /// Reads the file of the cluster in `directory`; `None` when there is none.
     ///
@@ -87,26 +81,12 @@ impl ClusterFile {
 
     /// Atomically replaces the cluster file in `directory`.
     pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
-        self.write_with_console(directory, None)
+        files::write_atomically(&directory.join(CLUSTER_FILE), self.encode().as_bytes())
     }
 
-    /// Like `write`, with the address of the console if there is one.
-    pub(crate) fn write_with_console(
-        &self,
-        directory: &Path,
-        console: Option<&str>,
-    ) -> io::Result<()> {
-        let text = self.encode(console);
-        files::write_atomically(&directory.join(CLUSTER_FILE), text.as_bytes())
-    }
-
-    /// The text of the file.
-    fn encode(&self, console: Option<&str>) -> String {
-        let cluster = self;
-        let mut text = serde_json::to_string_pretty(&WithConsole { cluster, console })
-            .expect("names, numbers and UTF-8 paths made by this program always encode");
-        text.push('\n');
-        text
+    fn encode(&self) -> String {
+        let text = serde_json::to_string_pretty(self);
+        text.expect("names, numbers and UTF-8 paths made by this program always encode") + "\n"
     }
 
     /// The client addresses, separated by commas, as `--endpoints` takes them.

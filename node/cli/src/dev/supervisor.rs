@@ -64,8 +64,6 @@ pub(crate) struct Supervisor {
     pub(super) topology: Topology,
     restart: bool,
     pub(super) overview: Arc<Overview>,
-    /// The address of the console while it is served.
-    console: Option<String>,
     /// Set once its files are written.
     pub(super) monitoring: Option<Monitoring>,
     faults: ClusterFaults,
@@ -90,7 +88,6 @@ impl Supervisor {
             topology,
             restart,
             overview: Arc::default(),
-            console: None,
             monitoring: None,
             faults: ClusterFaults::default(),
         })
@@ -103,7 +100,7 @@ impl Supervisor {
 
     /// Adds the address of the console to `cluster.json`.
     pub(crate) fn publish_console(&mut self, url: &str) -> Result<(), Failure> {
-        self.console = Some(url.to_owned());
+        self.cluster.console = Some(url.to_owned());
         self.publish().map_err(|error| self.io_failure(&error))
     }
 
@@ -219,7 +216,7 @@ impl Supervisor {
             node.restart_at = None;
             node.process.release();
         }
-        self.console = None;
+        self.cluster.console = None;
         let mut deadline = Instant::now() + STOP_GRACE;
         for node in &mut self.nodes {
             let again = async { while !matches!(signals.next().await, Event::End(_)) {} };
@@ -248,8 +245,7 @@ impl Supervisor {
             terminal::message(format!("Prometheus gets no more targets: {error}"));
             self.monitoring = None;
         }
-        self.cluster
-            .write_with_console(self.layout.root(), self.console.as_deref())
+        self.cluster.write(self.layout.root())
     }
 
     fn show(&self) {

@@ -23,15 +23,17 @@ fn cluster() -> ClusterFile {
     ClusterFile {
         cluster_id: "00112233445566778899aabbccddeeff".to_owned(),
         nodes: vec![node(1, Some(4711)), node(2, None)],
+        console: None,
     }
 }
 
 #[test]
 fn the_file_is_the_golden_one() {
-    assert_eq!(cluster().encode(None), GOLDEN);
+    assert_eq!(cluster().encode(), GOLDEN);
     let console = "],\n  \"console\": \"http://127.0.0.1:4809\"\n}";
-    let running = cluster().encode(Some("http://127.0.0.1:4809"));
-    assert_eq!(running, GOLDEN.replace("]\n}", console));
+    let mut running = cluster();
+    running.console = Some("http://127.0.0.1:4809".to_owned());
+    assert_eq!(running.encode(), GOLDEN.replace("]\n}", console));
 }
 
 #[test]

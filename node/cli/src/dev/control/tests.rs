@@ -7,6 +7,7 @@ use crate::dev::ports;
 fn cluster_in(directory: &Path) {
     let ports = ports::from_base(1, 1).unwrap()[0];
     let cluster = ClusterFile {
+        console: None,
         cluster_id: "00".repeat(16),
         nodes: vec![ClusterNode::new(1, ports, &Layout::new(directory))],
     };
