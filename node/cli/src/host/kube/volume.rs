@@ -146,6 +146,5 @@ pub(super) fn recreate(directory: &Path, identity: Identity) -> Result<(), Failu
     drop(database);
     voted.map_err(|error| Failure::caused(Exit::Refused, &error))?;
     closed.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    move_into_place(&RealFs, &unfinished, directory)
-        .map_err(|error| Failure::directory(directory, &error))
+    move_into_place(&unfinished, directory).map_err(|error| Failure::directory(directory, &error))
 }

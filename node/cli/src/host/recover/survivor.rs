@@ -5,23 +5,20 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_command::{Exit, Failure};
+use kelp_command::{Exit, Failure, files};
 use kelp_raft::{RecoverError, Survivor};
-use kelp_seams::{Clock, SystemClock, WallMillis};
+use kelp_seams::{Clock, SystemClock};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, origin, seams};
-use kelp_storage::seams::{RealFs, Vfs};
 use kelp_storage::{Database, DatabaseOptions, OpenError};
 
 /// Returns a report on the node's log and members. With `is_wanted`, makes it the only member.
 pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> {
-    let vfs = RealFs;
-    if !vfs.exists(&directory.join(IDENTITY_FILE)).unwrap_or(false) {
+    if !files::exists(&directory.join(IDENTITY_FILE)) {
         let text = format!("{} is not the data of a node", directory.display());
         return Err(Failure::refused(text));
     }
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let now = clock.wall();
     let options = DatabaseOptions::default();
     let database = Database::open(directory, options, seams(clock)?);
     let database = database.map_err(|error| {
@@ -34,7 +31,7 @@ pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> 
             _ => failure,
         }
     })?;
-    let done = recover(&database, &vfs, now, is_wanted);
+    let done = recover(&database, is_wanted);
     let closed = database.close();
     let done = done?;
     closed.map_err(|error| Failure::caused(Exit::Refused, &error))?;
@@ -46,18 +43,13 @@ fn is_read_only(kind: io::ErrorKind) -> bool {
     matches!(kind, PermissionDenied | ReadOnlyFilesystem)
 }
 
-fn recover(
-    database: &Database,
-    vfs: &dyn Vfs,
-    now: WallMillis,
-    is_wanted: bool,
-) -> Result<String, Failure> {
+fn recover(database: &Database, is_wanted: bool) -> Result<String, Failure> {
     let survivor = kelp_raft::survivor(database, GROUP).map_err(|error| failure(&error))?;
     let known = describe(&survivor);
     if !is_wanted {
         return Ok(format!("{known}{}", next_steps(&survivor)));
     }
-    record(vfs, database.directory(), &survivor, now, &known)
+    record(database.directory(), &survivor, &known)
         .map_err(|error| Failure::directory(database.directory(), &error))?;
     kelp_raft::recover(database, GROUP, &survivor).map_err(|error| failure(&error))?;
     // The surviving directory may be a copy.
@@ -112,25 +104,11 @@ node {} go on alone: the same command with --unsafe.
 }
 
 /// Records the recovery in the data directory, to help explain lost writes later.
-fn record(
-    vfs: &dyn Vfs,
-    directory: &Path,
-    survivor: &Survivor,
-    now: WallMillis,
-    known: &str,
-) -> io::Result<()> {
+fn record(directory: &Path, survivor: &Survivor, known: &str) -> io::Result<()> {
     let path = directory.join(format!("RECOVERED-{}", survivor.last.index));
-    let text = format!(
-        "`kelp recover --unsafe` at {} ms since 1970\n{known}",
-        now.get()
-    );
-    if vfs.exists(&path)? {
-        vfs.remove(&path)?;
-    }
-    let file = vfs.create(&path)?;
-    file.write_at(text.as_bytes(), 0)?;
-    file.sync_all()?;
-    vfs.sync_dir(directory)
+    let now = SystemClock::new().wall().get();
+    let text = format!("`kelp recover --unsafe` at {now} ms since 1970\n{known}");
+    files::write_durably(&files::create(&path)?, &path, text.as_bytes())
 }
 
 fn failure(error: &RecoverError) -> Failure {

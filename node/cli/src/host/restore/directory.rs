@@ -11,7 +11,7 @@ use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, identity};
 use kelp_server::replica::restored;
 use kelp_state::{ClusterId, Member, NodeId, Revision};
-use kelp_storage::seams::{RealFs, Vfs};
+use kelp_storage::seams::{RealFs, Vfs as _};
 
 use super::RestoreArgs;
 use super::origin::{Origin, failure};
@@ -33,11 +33,10 @@ pub(crate) struct Restored {
 pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Restored, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let (_, node, cluster) = identity(&args.certs, clock)?;
-    let vfs: Arc<dyn Vfs> = Arc::new(RealFs);
     // Strip any trailing slash.
     let directory: PathBuf = args.dir.components().collect();
     let directory = &*directory;
-    check_empty(&*vfs, directory)?;
+    check_empty(directory)?;
     // Read the backup before writing anything: a wrong path is the most common mistake.
     let origin = find(args, environment)?;
     Restoration::check(origin.backup(), cluster, args.role()).map_err(|error| match error {
@@ -61,8 +60,8 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Re
     let restored = origin.restore(&unfinished, &new, args.role(), !args.without_users);
     let restored = restored
         .map_err(|failure| failure.hint(format!("{} can be removed", unfinished.display())))?;
-    let placed = restored::mark(&*vfs, &unfinished)
-        .and_then(|()| move_into_place(&*vfs, &unfinished, directory));
+    let placed =
+        restored::mark(&RealFs, &unfinished).and_then(|()| move_into_place(&unfinished, directory));
     placed.map_err(|error| Failure::directory(directory, &error))?;
     Ok(restored)
 }
@@ -80,8 +79,8 @@ fn find(args: &RestoreArgs, environment: Environment<'_>) -> Result<Origin, Fail
     Origin::find(place.of_shard(shard), shard, args.until.as_ref())
 }
 
-pub(super) fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
-    let names = match vfs.list(directory) {
+pub(super) fn check_empty(directory: &Path) -> Result<(), Failure> {
+    let names = match files::list(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names.map_err(|error| Failure::directory(directory, &error))?,
     };
@@ -96,19 +95,15 @@ pub(super) fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure
 
 /// Moves a closed database from `unfinished` to `directory`. The identity file moves last, because
 /// a node refuses a non-empty directory without it.
-pub(crate) fn move_into_place(
-    vfs: &dyn Vfs,
-    unfinished: &Path,
-    directory: &Path,
-) -> io::Result<()> {
-    let move_file = |name: &str| vfs.rename(&unfinished.join(name), &directory.join(name));
-    for name in vfs.list(unfinished)? {
+pub(crate) fn move_into_place(unfinished: &Path, directory: &Path) -> io::Result<()> {
+    let move_file = |name: &str| RealFs.rename(&unfinished.join(name), &directory.join(name));
+    for name in files::list(unfinished)? {
         if name != IDENTITY_FILE {
             move_file(&name)?;
         }
     }
-    vfs.sync_dir(directory)?;
+    RealFs.sync_dir(directory)?;
     move_file(IDENTITY_FILE)?;
     files::remove_directory(unfinished)?;
-    vfs.sync_dir(directory)
+    RealFs.sync_dir(directory)
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 use kelp_command::{Failure, files};
 use kelp_raft::RestoreAs;
 use kelp_state::{GroupId, Revision};
-use kelp_storage::seams::RealFs;
 
 use super::directory::{UNFINISHED, check_empty};
 use super::origin::Origin;
@@ -13,7 +12,7 @@ use crate::transfer::backup::place::Place;
 
 /// Refuses a directory with other files, before hours are spent on the backup.
 pub(crate) fn check_scratch(scratch: &Path) -> Result<(), Failure> {
-    check_empty(&RealFs, scratch)
+    check_empty(scratch)
 }
 
 /// Restores the newest state of one shard, if there are several. Returns its last revision.

@@ -7,8 +7,8 @@ use kelp_backup::{Point, Repository, Scope, Target, is_shard_folder, shard_path}
 use kelp_command::{Environment, Failure};
 use kelp_state::shard::FIRST_SHARD;
 use kelp_state::{GroupId, Revision, StateError, StateView};
-use kelp_storage::BackupFolder;
 use kelp_storage::seams::RealFs;
+use kelp_storage::{Backup, BackupFolder};
 
 use super::generations::{self, Listed};
 use super::{BackupSummary, backup_failure, with_progress};
@@ -21,6 +21,10 @@ pub(crate) enum Place {
 /// The single backup in a directory, which may have those of other shards within it.
 pub(crate) fn folder(path: &Path) -> BackupFolder {
     BackupFolder::new(Arc::new(RealFs), path).ignoring(is_shard_folder)
+}
+
+fn read(path: &Path) -> Result<Backup, Failure> {
+    folder(path).read().map_err(|error| backup_failure(&error))
 }
 
 impl Place {
@@ -65,9 +69,7 @@ impl Place {
     pub(crate) fn separate_states(&self) -> Result<Option<Vec<Point>>, Failure> {
         match self {
             Self::Single(path) => {
-                let backup = folder(path)
-                    .read()
-                    .map_err(|error| backup_failure(&error))?;
+                let backup = read(path)?;
                 Ok(Some(vec![Point {
                     revision: Revision::new(backup.revision),
                     time_ms: backup.taken.get(),
@@ -95,9 +97,7 @@ impl Place {
     pub(super) fn verify(&self) -> Result<BackupSummary, Failure> {
         match self {
             Self::Single(path) => {
-                let backup = folder(path)
-                    .read()
-                    .map_err(|error| backup_failure(&error))?;
+                let backup = read(path)?;
                 let verified = with_progress(folder(path), &backup, "verifying").verify();
                 BackupSummary::of(&verified.map_err(|error| backup_failure(&error))?)
             }
@@ -109,9 +109,7 @@ impl Place {
     pub(super) fn list(&self) -> Result<Vec<Listed>, Failure> {
         match self {
             Self::Single(path) => {
-                let backup = folder(path)
-                    .read()
-                    .map_err(|error| backup_failure(&error))?;
+                let backup = read(path)?;
                 let backup = BackupSummary::of(&backup)?;
                 Ok(vec![Listed {
                     until_revision: backup.revision,
