@@ -15,12 +15,6 @@ use rustls::{ClientConfig, RootCertStore};
 /// Far above any certificate or key.
 const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// TLS with the certificate in a bundle.
-pub(crate) fn tls_of_bundle(directory: &Path) -> Result<Tls, Failure> {
-    let tls = TlsFiles::of_bundle(directory)?.load()?;
-    Ok(tls.expect("a bundle names its CA"))
-}
-
 #[derive(Default)]
 pub(super) struct TlsFiles {
     pub(super) ca: Option<PathBuf>,

@@ -194,17 +194,20 @@ fn add(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
 /// Parses `[NAME=]HOST:PORT`, the peer address of a new node.
 pub(crate) fn parse_member(text: &str) -> Result<RequestedMember, Failure> {
     // The id is used only for the default name, which here the leader assigns.
-    let parsed = MemberSettings::of_join(0, text).map_err(Failure::usage)?;
-    Ok(RequestedMember {
-        name: if text.contains('=') {
-            parsed.name
-        } else {
-            String::new()
-        },
-        peer: parsed.peer,
-        client: parsed.client,
-        http: parsed.http,
-    })
+    let mut member = requested(MemberSettings::of_join(0, text).map_err(Failure::usage)?);
+    if !text.contains('=') {
+        member.name.clear();
+    }
+    Ok(member)
+}
+
+pub(crate) fn requested(member: MemberSettings) -> RequestedMember {
+    RequestedMember {
+        name: member.name,
+        peer: member.peer,
+        client: member.client,
+        http: member.http,
+    }
 }
 
 impl AddArgs {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kelp_admin::certs::{Authority, NodeRequest};
-use kelp_client::{Client, RequestOptions};
+use kelp_client::RequestOptions;
 use kelp_command::{Exit, Failure, files, terminal};
 use kelp_seams::SystemClock;
 use kelp_server::ports::services::members::{
@@ -23,7 +23,6 @@ use super::shards::{DevShards, SHARDED_NODES_MAX};
 use super::{control, ports};
 use crate::base::ClientArgs;
 use crate::base::connection::Target;
-use crate::base::tls_files::tls_of_bundle;
 use crate::cluster::join::Join;
 use crate::cluster::shard::routing::ShardChoice;
 use crate::cluster::shard::split::Plan;
@@ -188,10 +187,8 @@ async fn add_member(
         return Err(Failure::unavailable(text));
     };
     let bundle = layout.node_certs(running.id);
-    let tls = tls_of_bundle(&bundle)?;
     let all = ClientArgs::resolve_bundle(cluster.endpoints(), bundle)?;
-    let endpoints = choice.target(&all, None).await?.endpoints;
-    let client = Client::builder().endpoints(endpoints).tls(tls).build()?;
+    let client = choice.target(&all, None).await?.client()?;
     let request = ChangeRequest {
         expected: None,
         change: RequestedChange::Add {

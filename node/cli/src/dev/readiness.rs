@@ -9,7 +9,7 @@ use kelp_client::Client;
 use kelp_command::Failure;
 use tokio::time::sleep;
 
-use crate::base::tls_files::tls_of_bundle;
+use crate::base::ClientArgs;
 
 const POLL: Duration = Duration::from_millis(50);
 /// A node that needs longer than this to answer is not ready.
@@ -18,10 +18,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A client of one node. It shows the node's own certificate, which is an administrator also after
 /// `kelp auth enable`.
 pub(crate) fn client(endpoint: &str, certs: &Path) -> Result<Client, Failure> {
-    let builder = Client::builder()
-        .endpoints([endpoint])
-        .timeout(ANSWER_TIMEOUT);
-    Ok(builder.tls(tls_of_bundle(certs)?).build()?)
+    let target = ClientArgs::resolve_bundle(endpoint.to_owned(), certs.to_owned())?;
+    target.within(ANSWER_TIMEOUT).client()
 }
 
 /// Waits until the nodes of all `clients` follow one leader in each shard. Returns the leaders.

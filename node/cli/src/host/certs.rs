@@ -13,11 +13,12 @@ use kelp_admin::certs::{
 };
 use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_seams::{OsRng, Rng, SystemClock};
+use kelp_seams::{Rng, SystemClock};
 use kelp_state::{ClusterId, NodeId};
 
 use crate::base::Context;
 use crate::cluster::node_name::NodeName;
+use crate::dev::cluster::rng;
 
 /// A day, the unit in which lifetimes are given.
 const DAY: Duration = Duration::from_hours(24);
@@ -224,10 +225,6 @@ fn issue(args: &IssueArgs, rng: &dyn Rng) -> Result<(), CertsError> {
         }
     };
     bundle.write(&args.out)
-}
-
-fn rng() -> Result<OsRng, Failure> {
-    OsRng::open().map_err(|error| Failure::file(Exit::Refused, Path::new("/dev/urandom"), &error))
 }
 
 fn refused(error: &CertsError) -> Failure {

@@ -13,7 +13,7 @@ use kelp_server::ports::services::members::{RequestedChange, RequestedMember};
 
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
-use crate::cluster::member::request_change;
+use crate::cluster::member::{request_change, requested};
 use crate::cluster::shard::routing::ShardChoice;
 use crate::cluster::status::query_members;
 
@@ -99,10 +99,5 @@ fn member(
             .hint("say with --peer where the others reach it, and it is taken back"));
     };
     let parsed = MemberSettings::of_join(rebuild.node.get(), peer).map_err(Failure::usage)?;
-    Ok(RequestedMember {
-        name: parsed.name,
-        peer: parsed.peer,
-        client: parsed.client,
-        http: parsed.http,
-    })
+    Ok(requested(parsed))
 }

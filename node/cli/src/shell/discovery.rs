@@ -29,9 +29,12 @@ pub(super) async fn connect(target: &Target, adds_members: bool) -> Result<Targe
     }
     let not_understood = || Failure::refused("a node sent what is not understood");
     let report = StatusReport::decode(json.as_bytes()).map_err(|_| not_understood())?;
-    let cluster = u128::from_str_radix(&report.cluster_id, 16).map_err(|_| not_understood())?;
+    let cluster = report
+        .cluster_id
+        .parse::<ClusterId>()
+        .map_err(|_| not_understood())?;
     // The user has not named these addresses, so another cluster must never answer there.
-    target.cluster = Some(ClusterId::new(cluster.to_be_bytes()));
+    target.cluster = Some(cluster);
     let probe = if target.is_timeout_given {
         target.clone()
     } else {

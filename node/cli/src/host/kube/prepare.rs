@@ -13,7 +13,7 @@ use kelp_backup::Goal;
 use kelp_command::interruption::BlockingPool;
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
 use kelp_server::ports::services::administration::{AccessRequest, NodeStanding, Related};
-use kelp_server::ports::services::members::{RequestedChange, RequestedMember};
+use kelp_server::ports::services::members::RequestedChange;
 use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE};
 use kelp_server::process::{origin, removal};
 use kelp_state::NodeId;
@@ -23,7 +23,7 @@ use super::volume::{self, Identity};
 use super::{NodeArgs, Pod, RETRY_PAUSE, Waiting, until_signal};
 use crate::access::request::{call, send};
 use crate::base::connection::Target;
-use crate::cluster::member::request_change;
+use crate::cluster::member::{request_change, requested};
 use crate::host::restore::{self, RestoreArgs};
 
 const NO_MAJORITY: &str =
@@ -237,12 +237,7 @@ async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Ex
 fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
     let id = own.id;
     let (standing, node) = ask_own_shard(pod, &pod.target, id)?;
-    let member = RequestedMember {
-        name: own.name.clone(),
-        peer: own.peer.clone(),
-        client: own.client.clone(),
-        http: own.http.clone(),
-    };
+    let member = requested(own.clone());
     if standing.is_member && standing.directory.is_none() {
         return Ok(None);
     }
