@@ -48,9 +48,12 @@ enum Benchmark {
     Etcd(etcd::Options),
     /// Measures write downtime after a fault of the leader.
     Failover(failover::Options),
+    /// Runs a node of the side `limit` of the Redis benchmark.
+    #[command(hide = true)]
+    Limit(redis::limit::Options),
     /// Measures how long Redis clients take to log in again after the leader is killed.
     Reconnect(reconnect::Options),
-    /// Loads redis-server and one node of Kelp in turn, and prints the ratios.
+    /// Loads Kelp and Valkey in turn, with one node or three, and prints Markdown tables.
     Redis(redis::Options),
     /// Fills the log, kills one or all nodes with SIGKILL, and measures the restart time.
     Restart(restart::Options),
@@ -65,6 +68,7 @@ fn main() -> Result<()> {
     match benchmark {
         Benchmark::Etcd(options) => etcd::run(&kelp, &options),
         Benchmark::Failover(options) => failover::run(&kelp, options),
+        Benchmark::Limit(options) => redis::limit::run(&options),
         Benchmark::Reconnect(options) => reconnect::run(&kelp, &options),
         Benchmark::Redis(options) => redis::run(&kelp, &options),
         Benchmark::Restart(options) => restart::run(&kelp, &options),

@@ -1,69 +1,70 @@
-//! Redis or Valkey, and Kelp, under the same load of `redis-benchmark`, on this machine.
+//! Kelp beside Valkey under the same load, on this machine, with one node or with three.
 //!
-//! Both use the same disk and the same `appendfsync` mode. Each round runs every command against both,
-//! in alternating order (A B, B A, ...) so that drift in machine speed cancels out. The median is
-//! reported.
+//! All sides use the same disk. They take turns for each row, and each round begins with another
+//! side, so that drift in the speed of the machine cancels out. The median of the rounds is reported.
 
+mod bullmq;
+mod connections;
+mod delay;
 mod figures;
-mod latency;
+mod generator;
+pub(crate) mod limit;
 mod loads;
 mod options;
 mod servers;
+mod side;
+mod template;
+mod timer;
 
 use std::path::Path;
 
-use figures::{Figures, Kind, Sample};
-use loads::Load;
-pub(crate) use options::Options;
-use servers::Server;
+use anyhow::Result;
 
-/// Runs the comparison and prints its table.
-pub(crate) fn run(program: &Path, options: &Options) -> anyhow::Result<()> {
-    let commands = options.commands()?;
-    let kelp = Server::start_kelp(program, options)?;
-    let redis = Server::start_redis(options)?;
-    let servers = [kelp, redis];
-    for load in commands.iter().filter_map(|name| Load::named(name)) {
-        servers
-            .iter()
-            .try_for_each(|server| server.fill(options, load))?;
+use figures::{Figures, Row, Sample};
+pub(crate) use options::Options;
+use options::Setup;
+use side::Side;
+
+/// Runs the comparison and prints its tables.
+pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
+    for setup in options.setups() {
+        let figures = compare(program, options, &setup)?;
+        println!("## {setup}\n{}", figures.tables());
     }
-    let mut figures = Figures::default();
-    for round in 0..options.rounds {
-        for sync in &options.sync_modes {
-            for server in &servers {
-                server.set_sync_mode(sync)?;
-            }
-            for &pipeline in &options.pipelines {
-                for &command in &commands {
-                    let kind = Kind {
-                        sync: sync.clone(),
-                        pipeline,
-                        command,
-                    };
-                    let order = if round % 2 == 0 { [0, 1] } else { [1, 0] };
-                    let samples = measure(order.map(|place| &servers[place]), options, &kind)?;
-                    for (place, sample) in order.into_iter().zip(samples) {
-                        figures.add(kind.clone(), place, sample);
-                    }
-                }
-            }
-        }
-        eprintln!("round {} of {} is done", round + 1, options.rounds);
-    }
-    print!("{}", figures.table());
     Ok(())
 }
 
-/// Runs one load against both servers, in their order.
-fn measure(servers: [&Server; 2], options: &Options, kind: &Kind) -> anyhow::Result<[Sample; 2]> {
-    let load = |server: &Server| server.load(options, kind.command, kind.pipeline);
-    let mut samples = [load(servers[0])?, load(servers[1])?];
-    if let Some(load) = Load::named(kind.command).filter(|_| options.latency && kind.pipeline == 1)
-    {
-        let rate = samples[0].rate.min(samples[1].rate) / 2.0;
-        for (server, sample) in servers.iter().zip(&mut samples) {
-            sample.p99_millis = Some(server.latency(options, load, rate)?);
+/// Starts new servers for all sides, and runs all rounds.
+fn compare(program: &Path, options: &Options, setup: &Setup) -> Result<Figures> {
+    let (kinds, rows) = (options.sides()?, options.rows());
+    let start = |kind| Side::start(kind, program, options, setup);
+    let sides: Vec<_> = kinds.iter().copied().map(start).collect::<Result<_>>()?;
+    let mut figures = Figures::new(kinds, rows.clone());
+    for round in 0..options.rounds {
+        let mut order = Vec::from_iter(&sides);
+        order.rotate_left(round as usize % sides.len());
+        for &row in &rows {
+            for sample in measure(&order, row, options)? {
+                figures.add(row, sample);
+            }
+        }
+        eprintln!("{setup}: round {} of {} is done", round + 1, options.rounds);
+    }
+    Ok(figures)
+}
+
+/// Measures a row on each side that can run it, in their order.
+fn measure(sides: &[&Side], row: Row, options: &Options) -> Result<Vec<Sample>> {
+    let sides = sides.iter().filter(|side| side.kind.can_run(row));
+    let samples = sides.clone().map(|side| side.at_full_speed(row));
+    let mut samples = samples.collect::<Result<Vec<_>>>()?;
+    if options.latency && row.takes_random_arrivals() {
+        // All sides get the same rate, or their latencies could not be compared.
+        let rates = samples.iter().map(|sample| sample.rate);
+        let rate = rates.fold(f64::INFINITY, f64::min) / 2.0;
+        for (side, sample) in sides.zip(&mut samples) {
+            sample.arrival_rate = rate;
+            sample.p99_millis = side.p99_millis(row, rate)?;
         }
     }
     Ok(samples)

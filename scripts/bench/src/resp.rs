@@ -1,8 +1,6 @@
 //! As much of RESP2 as a load generator needs.
 
-use std::io::{BufRead, Read};
-
-use anyhow::{Context, Result, bail};
+use anyhow::{Context as _, Result, bail};
 
 /// Appends a command to `out`.
 pub(crate) fn encode(words: &[impl AsRef<[u8]>], out: &mut Vec<u8>) {
@@ -14,22 +12,40 @@ pub(crate) fn encode(words: &[impl AsRef<[u8]>], out: &mut Vec<u8>) {
     }
 }
 
-/// Reads one reply, which must not be an error. Returns false if it is null or an empty array.
-pub(crate) fn skip_reply(input: &mut impl BufRead) -> Result<bool> {
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    let head = line.trim_end().split_at_checked(1);
-    match head.context("the connection is closed")? {
-        ("$" | "*", "-1") | ("*", "0") => return Ok(false),
-        ("+" | ":", _) => {}
-        ("$", length) => {
-            let mut text = input.take(length.parse::<u64>()? + 2);
-            std::io::copy(&mut text, &mut std::io::sink())?;
+/// The bytes of the reply or command with which `input` begins; `None` while a part is missing.
+/// An error reply is an error, also within an array.
+pub(crate) fn value_length(input: &[u8]) -> Result<Option<usize>> {
+    let (mut length, mut missing_count) = (0, 1);
+    while missing_count > 0 {
+        let rest = input.get(length..).unwrap_or_default();
+        let Some(line_end) = rest.iter().position(|&byte| byte == b'\n') else {
+            return Ok(None);
+        };
+        length += line_end + 1;
+        missing_count -= 1;
+        match rest[..line_end].trim_ascii_end() {
+            [b'+' | b':', ..] | b"$-1" | b"*-1" => {}
+            [b'$', digits @ ..] => length += number(digits)? + 2,
+            [b'*', digits @ ..] => missing_count += number(digits)?,
+            line => bail!("the server answers {}", line.escape_ascii()),
         }
-        ("*", count) => (0..count.parse::<u64>()?).try_for_each(|_| skip_reply(input).map(drop))?,
-        _ => bail!("the server answers {line:?}"),
     }
-    Ok(true)
+    Ok((length <= input.len()).then_some(length))
+}
+
+/// Whether a whole reply is null or an empty array.
+pub(crate) fn is_empty(reply: &[u8]) -> bool {
+    matches!(reply, b"$-1\r\n" | b"*-1\r\n" | b"*0\r\n")
+}
+
+/// The first word of a whole command.
+pub(crate) fn command_name(command: &[u8]) -> &[u8] {
+    let third_line = command.split(|&byte| byte == b'\n').nth(2);
+    third_line.unwrap_or_default().trim_ascii_end()
+}
+
+fn number(digits: &[u8]) -> Result<usize> {
+    str::from_utf8(digits)?.parse().context("a length in RESP")
 }
 
 #[cfg(test)]
@@ -37,12 +53,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_reply_is_read_and_an_error_ends_the_run() {
-        let mut input = &b"*3\r\n$4\r\na\r\nb\r\n*1\r\n:7\r\n$-1\r\n$-1\r\n-ERR no\r\n"[..];
-        assert!(skip_reply(&mut input).unwrap());
-        assert!(!skip_reply(&mut input).unwrap());
-        assert_eq!(input, b"-ERR no\r\n");
-        assert!(skip_reply(&mut input).is_err());
-        assert!(skip_reply(&mut input).is_err(), "the end of the input");
+    fn a_value_has_a_length_only_when_it_is_whole() {
+        let value = b"*4\r\n*1\r\n:7\r\n$-1\r\n+OK\r\n$4\r\na\r\n-\r\n";
+        for end in 0..value.len() {
+            assert_eq!(value_length(&value[..end]).unwrap(), None, "{end}");
+        }
+        let with_next = [value.as_slice(), b"-ERR no\r\n"].concat();
+        assert_eq!(value_length(&with_next).unwrap(), Some(value.len()));
+    }
+
+    #[test]
+    fn an_error_reply_is_an_error() {
+        for reply in ["-ERR no\r\n", "*2\r\n:1\r\n-ERR no\r\n", "$x\r\n", "\r\n"] {
+            assert!(value_length(reply.as_bytes()).is_err(), "{reply}");
+        }
+    }
+
+    #[test]
+    fn the_name_of_a_command_is_its_first_word() {
+        let mut command = Vec::new();
+        encode(&["HGET", "key", "field"], &mut command);
+        assert_eq!(command_name(&command), b"HGET");
     }
 }

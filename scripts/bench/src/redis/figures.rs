@@ -1,114 +1,140 @@
-//! The figures of all rounds, and the table that is made of them.
+//! The figures of all rounds, and the Markdown tables that are made of their medians.
 
-use std::collections::BTreeMap;
-use std::fmt::Write;
-
+use super::connections::Connections;
+use super::loads::Work;
+use super::side::SideKind;
 use crate::statistics::Samples;
-use crate::table::Table;
 
-/// One row of the table.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Kind {
-    pub(super) sync: String,
-    pub(super) pipeline: u32,
-    pub(super) command: &'static str,
+/// One row of the tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Row {
+    pub(super) work: Work,
+    pub(super) connections: Connections,
 }
 
-/// The result of one load.
+impl Row {
+    pub(super) fn takes_random_arrivals(self) -> bool {
+        self.work != Work::Bullmq && self.connections.count() > 1
+    }
+}
+
+/// The result of one side for one row and round. A figure that was not measured is NaN.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample {
-    /// Commands per second.
+    pub(super) side: SideKind,
+    /// Commands per second, at full speed.
     pub(super) rate: f64,
-    /// The server's processor time per command.
+    /// The median latency of a request, at full speed.
+    pub(super) p50_millis: f64,
+    /// The processor time of all nodes per command.
     pub(super) cpu_micros: f64,
-    /// The 99th percentile of latency at a fixed rate, if it was measured.
-    pub(super) p99_millis: Option<f64>,
+    pub(super) leader_cpu_micros: f64,
+    /// Commands per second, with random arrivals.
+    pub(super) arrival_rate: f64,
+    /// The 99th percentile of the latency of a request, with random arrivals.
+    pub(super) p99_millis: f64,
 }
 
-/// The samples of Kelp and of Redis.
-#[derive(Debug, Default)]
+type Figure = fn(&Sample) -> f64;
+
 pub(super) struct Figures {
-    samples: BTreeMap<Kind, [Vec<Sample>; 2]>,
+    sides: Vec<SideKind>,
+    rows: Vec<Row>,
+    samples: Vec<(Row, Sample)>,
 }
 
 impl Figures {
-    /// Adds the sample of one round; place 0 is Kelp's, 1 that of Redis.
-    pub(super) fn add(&mut self, kind: Kind, place: usize, sample: Sample) {
-        self.samples.entry(kind).or_default()[place].push(sample);
+    pub(super) fn new(sides: Vec<SideKind>, rows: Vec<Row>) -> Self {
+        Self {
+            sides,
+            rows,
+            samples: Vec::new(),
+        }
     }
 
-    /// The medians side by side, and a line `ratio N` for each kind.
-    pub(super) fn table(&self) -> String {
-        let mut table = Table::new([
-            "pipeline",
-            "command",
-            "kelp/s",
-            "redis/s",
-            "ratio",
-            "kelp cpu us",
-            "redis cpu us",
-            "sync",
-        ]);
-        let mut latencies = None;
-        let mut ratios = String::new();
-        for (kind, both) in &self.samples {
-            let (sync, pipeline, command) = (&kind.sync, kind.pipeline, kind.command);
-            let medians = |figure: fn(&Sample) -> f64| {
-                both.each_ref()
-                    .map(|samples| Samples::of(samples.iter().map(figure)).median())
-            };
-            let [kelp, redis] = medians(|sample| sample.rate);
-            let [kelp_cpu, redis_cpu] = medians(|sample| sample.cpu_micros);
-            let ratio = kelp / redis;
-            table.add([
-                pipeline.to_string(),
-                command.to_owned(),
-                format!("{kelp:.0}"),
-                format!("{redis:.0}"),
-                format!("{ratio:.2}"),
-                format!("{kelp_cpu:.1}"),
-                format!("{redis_cpu:.1}"),
-                sync.clone(),
-            ]);
-            if both[0].iter().all(|sample| sample.p99_millis.is_some()) {
-                let [kelp, redis] = medians(|sample| sample.p99_millis.unwrap_or(f64::NAN));
-                let head = ["command", "kelp p99 ms", "redis p99 ms", "sync"];
-                let row = [
-                    command.to_owned(),
-                    format!("{kelp:.2}"),
-                    format!("{redis:.2}"),
-                    sync.clone(),
-                ];
-                latencies.get_or_insert_with(|| Table::new(head)).add(row);
+    pub(super) fn add(&mut self, row: Row, sample: Sample) {
+        self.samples.push((row, sample));
+    }
+
+    /// A table without any figure is left out.
+    pub(super) fn tables(&self) -> String {
+        let first = self.sides[0];
+        let rates = self.table(
+            &format!(
+                "Commands per second. In parentheses is the rate of {first} divided by this one."
+            ),
+            |row, side| {
+                let rate = self.median(row, side, |sample| sample.rate)?;
+                Some(match self.median(row, first, |sample| sample.rate) {
+                    Some(of_first) if side != first => {
+                        format!("{} ({:.2})", with_commas(rate), of_first / rate)
+                    }
+                    _ => with_commas(rate),
+                })
+            },
+        );
+        let medians = self.table("Median latency in ms, at full speed.", |row, side| {
+            let millis = self.median(row, side, |sample| sample.p50_millis)?;
+            Some(format!("{millis:.2}"))
+        });
+        let cpu = self.table(
+            "Processor time per command in µs: of all nodes; of the leader.",
+            |row, side| {
+                let all = self.median(row, side, |sample| sample.cpu_micros)?;
+                let leader = self.median(row, side, |sample| sample.leader_cpu_micros)?;
+                Some(format!("{all:.1}; {leader:.1}"))
+            },
+        );
+        let tails = self.table(
+            "p99 in ms with random arrivals, at so many commands per second.",
+            |row, side| {
+                let millis = self.median(row, side, |sample| sample.p99_millis)?;
+                let rate = self.median(row, side, |sample| sample.arrival_rate)?;
+                let at = (side == first).then(|| format!(" at {}", with_commas(rate)));
+                Some(format!("{millis:.2}{}", at.unwrap_or_default()))
+            },
+        );
+        [rates, medians, cpu, tails].concat()
+    }
+
+    fn table(&self, caption: &str, cell: impl Fn(Row, SideKind) -> Option<String>) -> String {
+        let mut lines = Vec::new();
+        for &row in &self.rows {
+            let cells = self
+                .sides
+                .iter()
+                .map(|&side| cell(row, side).unwrap_or_default());
+            let cells: Vec<_> = cells.collect();
+            if cells.iter().any(|cell| !cell.is_empty()) {
+                let (name, cells) = (row.work.name().to_uppercase(), cells.join(" | "));
+                lines.push(format!("| {name} | {} | {cells} |\n", row.connections));
             }
-            // Scripts that read the lines `ratio` expect synced writes there.
-            let suffix = if sync == "always" {
-                String::new()
-            } else {
-                format!("-{sync}")
-            };
-            writeln!(
-                ratios,
-                "ratio{suffix} {ratio:.3} {command} pipeline {pipeline}"
-            )
-            .expect("strings take all writes");
         }
-        let latencies = latencies.map_or_else(String::new, |table| table.to_string());
-        format!("{table}{latencies}{ratios}")
+        if lines.is_empty() {
+            return String::new();
+        }
+        let names = Vec::from_iter(self.sides.iter().map(SideKind::to_string)).join(" | ");
+        let (rule, lines) = ("---:|".repeat(self.sides.len()), lines.concat());
+        format!("\n{caption}\n\n| Command | Connections | {names} |\n|---|---|{rule}\n{lines}")
+    }
+
+    fn median(&self, row: Row, side: SideKind, figure: Figure) -> Option<f64> {
+        let own = self
+            .samples
+            .iter()
+            .filter(|(of, sample)| *of == row && sample.side == side);
+        let figures = own.map(|(_, sample)| figure(sample));
+        let median = Samples::of(figures.filter(|figure| !figure.is_nan())).median();
+        (!median.is_nan()).then_some(median)
     }
 }
 
-/// The names and rates in what `redis-benchmark --csv` prints.
-pub(super) fn parse(csv: &str) -> Vec<(String, f64)> {
-    let field = |text: &str| text.trim_matches('"').to_owned();
-    csv.lines()
-        .filter_map(|line| {
-            let mut fields = line.split("\",\"");
-            let name = field(fields.next()?);
-            let rate = field(fields.next()?).parse().ok()?;
-            Some((name, rate))
-        })
-        .collect()
+fn with_commas(number: f64) -> String {
+    let mut text = format!("{number:.0}");
+    for place in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(place, ',');
+    }
+    text
 }
 
 #[cfg(test)]
@@ -116,42 +142,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_are_read_from_the_lines_below_the_head() {
-        let csv = "\"test\",\"rps\",\"avg_latency_ms\"\n\"SET\",\"1234.50\",\"0.1\"\n\
-                   \"MSET (10 keys)\",\"99.00\",\"0.2\"\n";
-        let expected = [
-            ("SET".to_owned(), 1234.5),
-            ("MSET (10 keys)".to_owned(), 99.0),
-        ];
-        assert_eq!(parse(csv), expected);
+    fn thousands_are_separated() {
+        let texts = [0.0, 999.4, 999.6, 123_456.0, 1_234_567.0].map(with_commas);
+        assert_eq!(texts, ["0", "999", "1,000", "123,456", "1,234,567"]);
     }
 
     #[test]
-    fn the_table_compares_medians() {
-        let mut figures = Figures::default();
-        let kind = Kind {
-            sync: "always".to_owned(),
-            pipeline: 1,
-            command: "set",
+    fn the_tables_compare_medians_and_leave_out_what_was_not_measured() {
+        let row = Row {
+            work: Work::named("set").unwrap(),
+            connections: "50x16".parse().unwrap(),
         };
-        for (place, rates) in [(0, [1.0, 300.0, 200.0]), (1, [100.0, 100.0, 7.0])] {
+        let sides = vec![SideKind::Kelp, SideKind::Valkey, SideKind::Limit];
+        let mut figures = Figures::new(sides.clone(), vec![row]);
+        for (side, rates) in sides.into_iter().zip([[1.0, 3e3, 2e3], [1e3, 1e3, 7.0]]) {
             for rate in rates {
-                let cpu_micros = rate / 10.0;
-                let p99_millis = Some(rate / 100.0);
-                figures.add(
-                    kind.clone(),
-                    place,
-                    Sample {
-                        rate,
-                        cpu_micros,
-                        p99_millis,
-                    },
-                );
+                let sample = Sample {
+                    side,
+                    rate,
+                    p50_millis: rate / 1e3,
+                    cpu_micros: rate / 1e2,
+                    leader_cpu_micros: rate / 2e2,
+                    arrival_rate: f64::NAN,
+                    p99_millis: f64::NAN,
+                };
+                figures.add(row, sample);
             }
         }
-        let table = figures.table();
-        assert!(table.contains(" 20.0          10.0  always\n"), "{table}");
-        assert!(table.contains(" 2.00          1.00  always\n"), "{table}");
-        assert!(table.ends_with("ratio 2.000 set pipeline 1\n"), "{table}");
+        let tables = figures.tables();
+        let head = "| Command | Connections | Kelp | Valkey | Limit |\n|---|---|---:|---:|---:|\n";
+        for cells in [
+            "2,000 | 1,000 (2.00)",
+            "2.00 | 1.00",
+            "20.0; 10.0 | 10.0; 5.0",
+        ] {
+            let table = format!("{head}| SET | 50 x 16 | {cells} |  |\n");
+            assert!(tables.contains(&table), "{tables}");
+        }
+        assert!(!tables.contains("p99"), "{tables}");
     }
 }

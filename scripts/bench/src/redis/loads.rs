@@ -1,90 +1,98 @@
-//! The loads, and the programs that generate them. Each prints its rate as a line of CSV.
+//! What the rows send. In a line, `#` is a number below the number of keys, and `VALUE` a value.
 
-use std::process::Command;
+use anyhow::{Context as _, Result};
 
-use super::options::Options;
+/// What a row measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    Commands(&'static Load),
+    /// Jobs of the queue library. It needs Node.js.
+    Bullmq,
+}
 
-/// `redis-benchmark` replaces it by a random number of 12 digits, below the number of keys.
-pub(super) const RANDOM: &str = "__rand_int__";
-
-/// A command that is sent many times.
+/// One or two commands that are sent many times.
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Load {
-    pub(super) name: &'static str,
-    /// In its words, `#` is a random number and `VALUE` a value.
-    line: &'static str,
-    /// A command that is sent once for each of so many numbers before the first round.
-    filling: Option<(&'static str, Count)>,
+    name: &'static str,
+    pub(super) read: Option<&'static str>,
+    /// Beside a read, it is one command in [`MIX_COMMANDS_PER_WRITE`].
+    pub(super) write: Option<&'static str>,
+    pub(super) filling: Option<Filling>,
 }
 
-#[derive(Clone, Copy)]
-enum Count {
-    Keys,
-    Exactly(u32),
+/// A command that creates the data of a load. It is sent once with each number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Filling {
+    /// For each key, before the first round.
+    Keys(&'static str),
+    /// So many times, before the first round.
+    Exactly(&'static str, u32),
+    /// For each key, before each measurement. That ends when it has removed as many elements.
+    Consumed(&'static str),
 }
 
-const fn load(name: &'static str, line: &'static str) -> Load {
-    let filling = None;
+pub(super) const MIX_COMMANDS_PER_WRITE: u64 = 10;
+
+const BULLMQ: &str = "bullmq";
+const SET: &str = "SET key:# VALUE";
+const GET: &str = "GET key:#";
+
+static LOADS: [Load; 21] = [
+    write("set", SET),
+    read("get", GET, Filling::Keys(SET)),
     Load {
-        name,
-        line,
-        filling,
-    }
-}
-
-const fn read(name: &'static str, line: &'static str, filling: &'static str, count: Count) -> Load {
-    let filling = Some((filling, count));
+        write: Some(SET),
+        ..read("mix", GET, Filling::Keys(SET))
+    },
+    write("incr", "INCR counter:#"),
+    write("mset", "MSET PAIRS"),
+    write("hset", "HSET myhash element:# VALUE"),
     Load {
-        name,
-        line,
-        filling,
-    }
-}
-
-const HUNDRED: Count = Count::Exactly(100);
-
-/// In the order in which they run. Those that `redis-benchmark` has itself are the same here.
-pub(super) const LOADS: [Load; 19] = [
-    load("set", "SET key:# VALUE"),
-    load("get", "GET key:#"),
-    load("incr", "INCR counter:#"),
-    load("mset", "MSET PAIRS"),
-    load("hset", "HSET myhash element:# VALUE"),
-    load("lpush", "LPUSH mylist VALUE"),
-    load("lpop", "LPOP mylist"),
-    load("sadd", "SADD myset element:#"),
-    load("zadd", "ZADD myzset # element:#"),
-    load("xadd", "XADD mystream * field VALUE"),
-    load("eval", "EVAL TOKEN_BUCKET 1 bucket 1000 1000"),
+        filling: Some(Filling::Exactly("HSET counts # 0", 100)),
+        ..write("hincrby", "HINCRBY counts 000000000050 1")
+    },
+    write("lpush", "LPUSH mylist VALUE"),
+    write("rpush", "RPUSH queue VALUE"),
+    Load {
+        filling: Some(Filling::Consumed("LPUSH stack VALUE")),
+        ..write("lpop", "LPOP stack")
+    },
+    write("sadd", "SADD myset element:#"),
+    write("zadd", "ZADD myzset # element:#"),
+    write("xadd", "XADD mystream * field VALUE"),
+    write("eval", "EVAL TOKEN_BUCKET 1 bucket 1000 1000"),
     read(
-        "hincrby",
-        "HINCRBY counts 000000000050 1",
-        "HSET counts # 0",
-        HUNDRED,
+        "hget",
+        "HGET fields #",
+        Filling::Keys("HSET fields # VALUE"),
     ),
-    read("hget", "HGET fields #", "HSET fields # VALUE", Count::Keys),
-    read("hgetall", "HGETALL record", "HSET record # VALUE", HUNDRED),
+    read(
+        "hgetall",
+        "HGETALL record",
+        Filling::Exactly("HSET record # VALUE", 100),
+    ),
     read(
         "smembers",
         "SMEMBERS tags",
-        "SADD tags tag:#",
-        Count::Exactly(200),
+        Filling::Exactly("SADD tags tag:#", 200),
     ),
-    read("lrange", "LRANGE feed 0 99", "RPUSH feed VALUE", HUNDRED),
+    read(
+        "lrange",
+        "LRANGE feed 0 99",
+        Filling::Exactly("RPUSH feed VALUE", 100),
+    ),
     read(
         "xrange",
         "XRANGE events - +",
-        "XADD events * field VALUE",
-        HUNDRED,
+        Filling::Exactly("XADD events * field VALUE", 100),
     ),
-    read("zrange", "ZRANGE top 500 509", "ZADD top # #", Count::Keys),
-    read("zrank", "ZRANK board #", "ZADD board # #", Count::Keys),
+    read(
+        "zrange",
+        "ZRANGE top 500 509",
+        Filling::Keys("ZADD top # #"),
+    ),
+    read("zrank", "ZRANK board #", Filling::Keys("ZADD board # #")),
 ];
-
-/// The job queue. It needs Node, so it runs only on request.
-pub(super) const BULLMQ: &str = "bullmq";
-
-/// Pairs of a load and the load that writes what it reads.
-pub(super) const PREREQUISITES: [(&str, &str); 2] = [("get", "set"), ("lpop", "lpush")];
 
 /// A rate limiter that writes on every call. The arguments are capacity and tokens per second.
 const TOKEN_BUCKET: &str = "\
@@ -97,81 +105,73 @@ const TOKEN_BUCKET: &str = "\
     redis.call('EXPIRE', KEYS[1], 60) \
     return taken";
 
-/// Calls a command with each number from `ARGV[1]` to `ARGV[2]` in the place of `#`.
-const FILL: &str = "\
-    for number = tonumber(ARGV[1]), tonumber(ARGV[2]) do \
-        local words = {} \
-        for at = 3, #ARGV do words[at - 2] = ARGV[at]:gsub('#', string.format('%012d', number)) end \
-        redis.call(unpack(words)) \
-    end";
-/// The elements of one call, which stays far below the work that a script may do.
-const FILL_COUNT: u32 = 10_000;
-
-impl Load {
-    pub(super) fn named(name: &str) -> Option<&'static Self> {
-        LOADS.iter().find(|load| load.name == name)
+impl Work {
+    pub(super) fn names() -> impl Iterator<Item = &'static str> {
+        command_names().chain([BULLMQ])
     }
 
-    /// The command, with [`RANDOM`] for its random numbers.
-    pub(super) fn words(&self, options: &Options) -> Vec<String> {
-        let line = self.line.replace("PAIRS", &["key:# VALUE"; 10].join(" "));
-        words_of(&line.replace('#', RANDOM), options)
+    pub(super) fn named(name: &str) -> Result<Self> {
+        if name == BULLMQ {
+            return Ok(Self::Bullmq);
+        }
+        let load = LOADS.iter().find(|load| load.name == name);
+        load.map(Self::Commands).context("no such load")
     }
 
-    /// The calls of `redis-cli` that write what it reads.
-    pub(super) fn fillers(&self, options: &Options, port: u16) -> Vec<Command> {
-        let (line, count) = match self.filling {
-            None => return Vec::new(),
-            Some((line, Count::Keys)) => (line, options.keys),
-            Some((line, Count::Exactly(count))) => (line, count),
-        };
-        let filler = |first: u32| {
-            let last = count.min(first.saturating_add(FILL_COUNT)) - 1;
-            let mut command = Command::new("redis-cli");
-            command.args(["-e", "-p", &port.to_string(), "EVAL", FILL, "0"]);
-            command.args([first, last].map(|number| number.to_string()));
-            command.args(words_of(line, options));
-            command
-        };
-        (0..count)
-            .step_by(FILL_COUNT as usize)
-            .map(filler)
-            .collect()
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Commands(load) => load.name,
+            Self::Bullmq => BULLMQ,
+        }
+    }
+
+    pub(super) fn writes(self) -> bool {
+        !matches!(self, Self::Commands(Load { write: None, .. }))
+    }
+
+    pub(super) fn filling(self) -> Option<Filling> {
+        match self {
+            Self::Commands(load) => load.filling,
+            Self::Bullmq => None,
+        }
     }
 }
 
-fn words_of(line: &str, options: &Options) -> Vec<String> {
-    let word = |word| match word {
-        "VALUE" => "x".repeat(options.value_bytes as usize),
-        "TOKEN_BUCKET" => TOKEN_BUCKET.to_owned(),
-        word => word.to_owned(),
-    };
-    line.split(' ').map(word).collect()
+/// The names of all loads that need no other program.
+pub(super) fn command_names() -> impl Iterator<Item = &'static str> {
+    LOADS.iter().map(|load| load.name)
 }
 
-/// The program for a load, and how many commands or jobs it sends.
-pub(super) fn generator(options: &Options, name: &str, pipeline: u32, port: u16) -> (Command, u32) {
-    let port = u32::from(port);
-    let Some(load) = Load::named(name) else {
-        let in_flight = options.clients.saturating_mul(pipeline);
-        let numbers = [port, options.requests, in_flight, options.value_bytes];
-        let mut command = Command::new("node");
-        command.arg("scripts/bench/bullmq_rate.js");
-        command.args(numbers.map(|number| number.to_string()));
-        return (command, options.requests);
+/// The first word of each command that only reads.
+pub(super) fn read_commands() -> impl Iterator<Item = &'static str> {
+    LOADS.iter().filter_map(|load| load.read?.split(' ').next())
+}
+
+/// The words of a line. `#` and `VALUE` stay.
+pub(super) fn words(line: &str) -> Vec<&str> {
+    let expand = |word| match word {
+        "PAIRS" => ["key:#", "VALUE"].repeat(10),
+        "TOKEN_BUCKET" => vec![TOKEN_BUCKET],
+        word => vec![word],
     };
-    let requests = options.requests.saturating_mul(pipeline);
-    let mut command = Command::new("redis-benchmark");
-    command.arg("--csv");
-    for (flag, number) in [
-        ("-p", port),
-        ("-c", options.clients),
-        ("-n", requests),
-        ("-P", pipeline),
-        ("-r", options.keys),
-    ] {
-        command.arg(flag).arg(number.to_string());
+    line.split(' ').flat_map(expand).collect()
+}
+
+/// A load that needs no data.
+pub(super) const fn write(name: &'static str, line: &'static str) -> Load {
+    Load {
+        name,
+        read: None,
+        write: Some(line),
+        filling: None,
     }
-    command.args(load.words(options));
-    (command, requests)
+}
+
+const fn read(name: &'static str, line: &'static str, filling: Filling) -> Load {
+    Load {
+        name,
+        read: Some(line),
+        write: None,
+        filling: Some(filling),
+    }
 }

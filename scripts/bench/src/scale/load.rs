@@ -1,6 +1,6 @@
 //! Sends the mixed data and its reads and writes to the Redis ports of all nodes.
 
-use std::io::{BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -84,9 +84,23 @@ fn call(stream: &mut BufReader<TcpStream>, commands: &[Words]) -> Result<()> {
         resp::encode(words, &mut bytes);
     }
     stream.get_mut().write_all(&bytes)?;
+    let mut input = Vec::new();
     for words in commands {
+        let length = loop {
+            if let Some(length) = resp::value_length(&input)? {
+                break length;
+            }
+            let received = stream.fill_buf()?;
+            ensure!(!received.is_empty(), "the connection is closed");
+            input.extend_from_slice(received);
+            stream.consume(stream.buffer().len());
+        };
         let key = words[1].escape_ascii();
-        ensure!(resp::skip_reply(stream)?, "the key {key} is missing");
+        ensure!(
+            !resp::is_empty(&input[..length]),
+            "the key {key} is missing"
+        );
+        input.drain(..length);
     }
     Ok(())
 }
