@@ -1,13 +1,16 @@
 // Adds and processes BullMQ jobs for scripts/bench-redis. src/redis/bullmq.rs passes the plan and reads the report, as JSON.
 // Each port gets a connection with a queue and a worker, and has `pipeline` jobs in flight.
+const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
 const Redis = require("ioredis");
 
 const { ports, pipeline, waitsForAof, seconds, dataBytes } = JSON.parse(process.argv[2]);
 // Node.js compiles the library meanwhile.
 const WARM_UP_MILLIS = 500;
-// For the last jobs. Only a hang reaches it.
-const END_TIMEOUT_MILLIS = 60_000;
+// Jobs complete in waves. So the measurement also lasts until it has so many for each one in flight.
+const WAVES_MIN = 4;
+// Between two completions. Only a hang reaches it.
+const TIMEOUT_MILLIS = 60_000;
 
 // By the name of a job in flight, the function that reports its completion.
 const completions = new Map();
@@ -45,23 +48,32 @@ async function connect(port) {
 
 async function main() {
   const queues = await Promise.all(ports.map(connect));
-  const start = performance.now() + WARM_UP_MILLIS;
-  const end = start + seconds * 1000;
-  setTimeout(fail, end - performance.now() + END_TIMEOUT_MILLIS, "a job is not completed");
-  const report = { jobCount: 0, latencyMillis: [] };
+  const producers = queues.flatMap((queue) => Array(pipeline).fill(queue));
+  const timeout = setTimeout(fail, TIMEOUT_MILLIS, "a job is not completed");
+  const latencies = [];
+  let isOver = false;
   async function produce(queue, name) {
-    while (performance.now() < end) {
+    while (!isOver) {
       const added = performance.now();
       const completion = new Promise((resolve) => completions.set(name, resolve));
       await Promise.all([queue.add(name, "x".repeat(dataBytes), { removeOnComplete: true }), completion]);
-      const completed = performance.now();
-      report.jobCount++;
-      if (start <= completed && completed < end) report.latencyMillis.push(completed - added);
+      latencies.push(performance.now() - added);
+      timeout.refresh();
     }
   }
-  const producers = queues.flatMap((queue) => Array(pipeline).fill(queue));
-  await Promise.all(producers.map((queue, number) => produce(queue, `job${number}`)));
-  process.stdout.write(JSON.stringify(report), () => process.exit(0));
+  async function observe(millis, waves) {
+    const [start, first] = [performance.now(), latencies.length];
+    await sleep(millis);
+    while (latencies.length - first < waves * producers.length) await sleep(5);
+    const latencyMillis = latencies.slice(first);
+    return { rate: (latencyMillis.length * 1000) / (performance.now() - start), latencyMillis };
+  }
+  const produced = Promise.all(producers.map((queue, number) => produce(queue, `job${number}`))).catch(fail);
+  await observe(WARM_UP_MILLIS, 1);
+  const measured = await observe(seconds * 1000, WAVES_MIN);
+  isOver = true;
+  await produced;
+  process.stdout.write(JSON.stringify({ ...measured, jobCount: latencies.length }), () => process.exit(0));
 }
 
 main().catch(fail);

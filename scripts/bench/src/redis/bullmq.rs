@@ -15,6 +15,7 @@ use crate::statistics::Samples;
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Report {
+    rate: f64,
     job_count: u32,
     latency_millis: Vec<f64>,
 }
@@ -36,9 +37,8 @@ pub(super) fn run(
     let mut command = Command::new("node");
     command.args(["scripts/bench/bullmq_rate.js", &plan.to_string()]);
     let report: Report = serde_json::from_str(&output(&mut command)?)?;
-    let measured_count = u32::try_from(report.latency_millis.len())?;
     Ok(Outcome {
-        rate: f64::from(measured_count) / options.time.as_secs_f64(),
+        rate: report.rate,
         command_count: report.job_count,
         latency_millis: Samples::of(report.latency_millis),
     })
