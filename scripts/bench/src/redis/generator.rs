@@ -62,6 +62,7 @@ pub(super) struct Outcome {
     pub(super) rate: f64,
     /// All that were sent.
     pub(super) command_count: u32,
+    /// For the same reason, without the requests that were due in the last tenth of the time.
     pub(super) latency_millis: Samples,
 }
 
@@ -142,6 +143,8 @@ struct Run {
     key_count: u64,
     random: SeededRng,
     start: Instant,
+    /// The latency of requests that are due later is not recorded.
+    latency_deadline: Instant,
     deadline: Instant,
     last_arrival: Cell<Instant>,
     sent_count: Cell<u32>,
@@ -170,6 +173,7 @@ impl Run {
             key_count: options.keys.into(),
             random: SeededRng::new(plan.seed),
             start,
+            latency_deadline: start + plan.time * 9 / 10,
             deadline: start + plan.time,
             last_arrival: Cell::new(start),
             sent_count: Cell::new(0),
@@ -235,7 +239,9 @@ impl Run {
 
     fn record(&self, request: &Request) {
         let now = Instant::now();
-        self.latencies.borrow_mut().push(now - request.due);
+        if request.due < self.latency_deadline {
+            self.latencies.borrow_mut().push(now - request.due);
+        }
         if now <= self.deadline {
             self.answered_count
                 .update(|count| count + request.command_count);
