@@ -23,7 +23,7 @@ use anyhow::Result;
 use figures::{Figures, Row, Sample};
 pub(crate) use options::Options;
 use options::Setup;
-use side::Side;
+use side::{Side, SideKind};
 
 /// Runs the comparison and prints its tables.
 pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
@@ -59,13 +59,19 @@ fn measure(sides: &[&Side], row: Row, options: &Options) -> Result<Vec<Sample>> 
     let samples = sides.clone().map(|side| side.at_full_speed(row));
     let mut samples = samples.collect::<Result<Vec<_>>>()?;
     if options.latency && row.takes_random_arrivals() {
-        // All sides get the same rate, or their latencies could not be compared.
-        let rates = samples.iter().map(|sample| sample.rate);
-        let rate = rates.fold(f64::INFINITY, f64::min) / 2.0;
+        let rate = arrival_rate(&samples);
         for (side, sample) in sides.zip(&mut samples) {
             sample.arrival_rate = rate;
             sample.p99_millis = side.p99_millis(row, rate)?;
         }
     }
     Ok(samples)
+}
+
+/// Half the rate of the slowest side. All sides get it, or their latencies could not be compared.
+/// WAITAOF counts only if it is alone: one stall of it would leave the others almost idle.
+fn arrival_rate(samples: &[Sample]) -> f64 {
+    let counts = |sample: &&Sample| sample.side != SideKind::Waitaof || samples.len() == 1;
+    let rates = samples.iter().filter(counts).map(|sample| sample.rate);
+    rates.fold(f64::INFINITY, f64::min) / 2.0
 }

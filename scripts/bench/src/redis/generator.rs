@@ -27,6 +27,8 @@ use crate::statistics::Samples;
 const WAITAOF: &[u8] = b"*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n";
 /// For the last replies. Only a hang reaches it.
 const END_TIMEOUT: Duration = Duration::from_mins(1);
+/// A server that is so far behind the arrivals cannot keep their rate, and gets no further ones.
+const BACKLOG_MAX: Duration = Duration::from_secs(2);
 /// Takes the replies to most requests in one read.
 const INPUT_BYTES: usize = 64 << 10;
 
@@ -186,7 +188,7 @@ impl Run {
     fn next_request(&self, output: &mut Vec<u8>) -> Option<Request> {
         let (due, first) = (self.next_due(), self.sent_count.get());
         let command_count = self.pipeline.min(self.commands_max - first);
-        if due >= self.deadline || command_count == 0 {
+        if due >= self.deadline || due.elapsed() > BACKLOG_MAX || command_count == 0 {
             return None;
         }
         self.sent_count.set(first + command_count);

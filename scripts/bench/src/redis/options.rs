@@ -49,7 +49,7 @@ pub(crate) struct Options {
     #[arg(long = "sync", value_delimiter = ',', default_value = "always")]
     #[arg(value_parser = ["always", "everysec", "no"], conflicts_with = "three_nodes")]
     sync_modes: Vec<String>,
-    /// Also measures p99 with random arrivals, at half the rate of the slowest side.
+    /// Also measures p99 with random arrivals, at half the rate of the slowest side but waitaof.
     #[arg(long)]
     pub(super) latency: bool,
     /// The time of one measurement, such as 0.5.
