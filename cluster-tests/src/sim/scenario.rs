@@ -12,6 +12,7 @@ mod differences;
 mod disks;
 mod elections;
 mod expiry;
+mod gathering;
 mod holds;
 mod members;
 mod old_data;
@@ -107,6 +108,8 @@ pub(crate) fn all() -> &'static [Scenario] {
         upgrades::ROLLING,
         old_data::CONVERSION,
         holds::HELD_WRITES,
+        gathering::WRITERS_LEAVE,
+        gathering::WATCHED_FOLLOWER,
     ]
 }
 

@@ -4,7 +4,7 @@ use super::Mutant;
 use super::Needs::{Faults, Scenario, Traffic, Workload};
 use crate::sim::plan::FaultKind::{
     Blackout, Clock, DiskError, Flapping, Freeze, Halves, Isolation, Kill, Members, Names, Partial,
-    PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
+    PowerCut, Restart, Stall, Storm,
 };
 
 /// Sorted by name.
@@ -96,6 +96,20 @@ pub(super) const MUTANTS: &[Mutant] = &[
               leader its writes are refused as surely not executed, and the copy executes later.",
         needs: Faults(&[Kill, Isolation, Halves, Partial, Storm, Freeze]),
         finder: "log order: a write that was refused is in the log",
+    },
+    Mutant {
+        name: "forget_waiters",
+        place: "raft/src/network/server.rs",
+        bug: "A follower does not tell the leader that it has watches. It learns late of commits.",
+        needs: Scenario("watched-follower"),
+        finder: "the scenario `watched-follower`",
+    },
+    Mutant {
+        name: "gather_without_timer",
+        place: "node/server/src/replica/proposer/gather.rs",
+        bug: "A batch waits for the clients of the last commit, also after one of them has left.",
+        needs: Scenario("writers-leave"),
+        finder: "the scenario `writers-leave`",
     },
     Mutant {
         name: "join_ridden_batch",
