@@ -22,11 +22,11 @@ const NODE_REPLY_BYTES: usize = 1 << 20;
 
 /// Invariants:
 /// - Commands are queued, and a refusal counts, only between MULTI and its end. Asserted in `push`.
-///   Test: `a_refusal_fails_only_the_transaction_in_which_it_happens`.
+///   Transcript: `transactions`.
 /// - That end, by EXEC or DISCARD, also forgets the watched keys. Either without MULTI keeps them.
 ///   Transcript: `watch_lifetime`.
 /// - After a refusal, EXEC gets none of the commands.
-///   Test: `a_refusal_fails_only_the_transaction_in_which_it_happens`.
+///   Transcript: `transactions`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Transaction {
     open: Option<Open>,
