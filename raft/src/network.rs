@@ -5,7 +5,7 @@
 //! heartbeat. Snapshots have their own, rate-limited connection. Appends are pipelined: the bus
 //! preserves call order, so several can be in flight.
 
-pub(crate) mod commit_notice;
+mod commit_notice;
 pub(crate) mod election_hold;
 pub(crate) mod failover;
 pub(crate) mod heartbeat;
@@ -41,7 +41,7 @@ use crate::rpc::links::{Links, decode_reply};
 use crate::rpc::message::{self, AppendReply, Candidacy, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
-use commit_notice::{MergedNotices, NoticeDemand, NoticeDemands};
+use commit_notice::MergedNotices;
 use pipeline::Pipeline;
 use window::Window;
 
@@ -54,7 +54,6 @@ pub(crate) struct Network {
     shipping: Arc<Shipping>,
     leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
-    pub(crate) demands: Arc<NoticeDemands>,
 }
 
 impl Network {
@@ -64,7 +63,6 @@ impl Network {
             shipping,
             leader_cache: Arc::clone(&store.leader_cache),
             term_boundaries: Arc::clone(&store.term_boundaries),
-            demands: Arc::default(),
         }
     }
 
@@ -75,7 +73,6 @@ impl Network {
             shipping: Arc::clone(&self.shipping),
             leader_cache: Arc::clone(&self.leader_cache),
             term_boundaries: Arc::clone(&self.term_boundaries),
-            demand: self.demands.of(node_of(target)),
             target: node_of(target),
             append_class: class,
             window: Window::default(),
@@ -105,7 +102,6 @@ pub(crate) struct Client {
     shipping: Arc<Shipping>,
     leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
-    demand: Arc<NoticeDemand>,
     target: NodeId,
     append_class: PeerClass,
     window: Window,
@@ -181,8 +177,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let requests = MergedNotices::new(input, Arc::clone(&self.demand));
-        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, requests));
+        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, MergedNotices::new(input)));
         Box::pin(std::future::ready(Ok(replies)))
     }
 

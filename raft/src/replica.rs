@@ -197,7 +197,6 @@ impl Raft {
         let mut progress = self.inner.progress.clone();
         if progress.borrow().applied < Some(index) {
             self.inner.reads_waited.fetch_add(1, Ordering::Relaxed);
-            self.inner.reads.remind_leader(|| true);
         }
         let serves_from = self.inner.serves_from;
         let reached = progress.wait_for(|progress| {
@@ -241,11 +240,6 @@ impl Raft {
     /// stamps would be too old. Returns immediately on other nodes.
     pub async fn clock_known(&self) {
         self.inner.time.known().await;
-    }
-
-    /// See [`PeerBus::round_trip_min`](crate::PeerBus::round_trip_min).
-    pub fn round_trip_min(&self, peer: NodeId) -> Option<Duration> {
-        self.inner.links.bus.round_trip_min(peer)
     }
 
     /// The deadlines for the periodic tasks of this node.

@@ -12,7 +12,6 @@ mod differences;
 mod disks;
 mod elections;
 mod expiry;
-mod gathering;
 mod holds;
 mod members;
 mod old_data;
@@ -108,8 +107,6 @@ pub(crate) fn all() -> &'static [Scenario] {
         upgrades::ROLLING,
         old_data::CONVERSION,
         holds::HELD_WRITES,
-        gathering::WRITERS_LEAVE,
-        gathering::WATCHED_FOLLOWER,
     ]
 }
 

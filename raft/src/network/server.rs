@@ -9,17 +9,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_seams::{Clock, mutant};
+use kelp_seams::Clock;
 use kelp_state::{GroupId, NodeId};
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 
-use crate::applier::Applier;
 use crate::base::codec::Codec;
 use crate::base::type_config::{LogPayload, TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
-use crate::network::commit_notice::NoticeDemands;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::clocks::ReplicatedClock;
@@ -40,8 +38,6 @@ pub(crate) struct Server {
     pub(crate) time: Arc<ReplicatedClock>,
     pub(crate) backlog: Backlog,
     pub(crate) conflicts: ConflictCheck,
-    pub(crate) demands: Arc<NoticeDemands>,
-    pub(crate) applier: Applier,
     pub(crate) snapshots: Arc<Receiver>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) contact: Arc<LeaderContact>,
@@ -111,9 +107,6 @@ impl Server {
                 self.failover.hold.before(&request.vote, members);
             }
         }
-        if !request.entries.is_empty() && !mutant!("forget_waiters") {
-            self.reads.remind_leader(|| self.applier.has_waiters());
-        }
         let committed = request.leader_commit.map(index_of);
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
@@ -168,7 +161,6 @@ impl Server {
     }
 
     fn read_index(&self, from: NodeId, request: ReadIndexRequest) -> Answer {
-        self.demands.of(from).renew();
         let reads = Arc::clone(&self.reads);
         async move { Ok(reads.answer_peer(from, request.vote).await.encode()) }.boxed()
     }

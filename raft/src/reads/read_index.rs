@@ -22,13 +22,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId, Term};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
 
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
@@ -45,9 +42,6 @@ use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
 use crate::rpc::message::{self, RaftKind, ReadIndexReply, ReadIndexRequest, ReadPoint};
 use crate::snapshot::state_machine::OpenRaft;
-
-/// How often a follower on which something waits for apply asks for a read index, at the least.
-pub(crate) const WAITING_REMINDER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A position that included everything committed when its round began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,8 +71,6 @@ pub(crate) struct ReadIndex {
     remote: Rounds<Waiter>,
     /// The newest position that was proved here, and when its round began.
     proved: Lock<Option<ConfirmedPoint>>,
-    /// When this node last asked a leader.
-    asked_leader: Lock<Option<Instant>>,
     /// Whether a round panicked.
     panicked: watch::Sender<bool>,
 }
@@ -107,7 +99,6 @@ impl ReadIndex {
             local: Rounds::new(),
             remote: Rounds::new(),
             proved: Lock::default(),
-            asked_leader: Lock::default(),
             panicked: watch::Sender::new(false),
         }
     }
@@ -145,19 +136,6 @@ impl ReadIndex {
         let mut proved = self.proved.lock();
         if proved.is_none_or(|known| known.asked < new.asked) {
             *proved = Some(new);
-        }
-    }
-
-    /// Makes the leader announce its commits at once, if something here waits for them.
-    /// It does that for a follower that has recently asked for a read index.
-    pub(crate) fn remind_leader(&self, has_waiters: impl FnOnce() -> bool) {
-        let asked = *self.asked_leader.lock();
-        if asked.is_none_or(|asked| asked.elapsed() >= WAITING_REMINDER_INTERVAL)
-            && has_waiters()
-            && let Some(leader) = self.leader().filter(|leader| *leader != self.links.node)
-        {
-            // Outside of the rounds, so that no read waits for the reply.
-            drop(self.request_point(leader));
         }
     }
 
@@ -289,13 +267,19 @@ impl ReadIndex {
         if mutant!("follower_serves_stale") {
             return self.applied_point();
         }
-        let body = self
-            .request_point(leader)
-            .await
-            .map_err(|error| match error {
-                CallError::Bus(BusError::Timeout) => ReadError::Timeout,
-                error => ReadError::Unreachable(error.to_string()),
-            })?;
+        let kind = RaftKind::ReadIndex;
+        // Read after the round began, so that it confirms the leader for these reads.
+        let vote = self.submitted_vote.get();
+        let request = message::encode_request(kind, self.links.group, &ReadIndexRequest { vote });
+        // The leader waits one election timeout for its quorum; allow as much for the network.
+        let deadline = self.links.timing.election_max.saturating_mul(2);
+        let call = self
+            .links
+            .call(leader, PeerClass::Control, kind, request, deadline);
+        let body = call.await.map_err(|error| match error {
+            CallError::Bus(BusError::Timeout) => ReadError::Timeout,
+            error => ReadError::Unreachable(error.to_string()),
+        })?;
         let reply = ReadIndexReply::decode(body)
             .map_err(|error| ReadError::Unreachable(error.to_string()))?;
         match reply {
@@ -303,19 +287,6 @@ impl ReadIndex {
             ReadIndexReply::NotLeader(leader) => Err(ReadError::NoLeader { leader }),
             ReadIndexReply::NoQuorum => Err(ReadError::NoQuorum),
         }
-    }
-
-    /// Sends the request at once.
-    fn request_point(&self, leader: NodeId) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        *self.asked_leader.lock() = Some(Instant::now());
-        let kind = RaftKind::ReadIndex;
-        // Read after the round began, so that it confirms the leader for these reads.
-        let vote = self.submitted_vote.get();
-        let request = message::encode_request(kind, self.links.group, &ReadIndexRequest { vote });
-        // The leader waits one election timeout for its quorum; allow as much for the network.
-        let deadline = self.links.timing.election_max.saturating_mul(2);
-        self.links
-            .call(leader, PeerClass::Control, kind, request, deadline)
     }
 
     /// Adds the current time, which followers sync to. A leader may not know it until its first

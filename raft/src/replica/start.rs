@@ -106,9 +106,7 @@ impl Raft {
             Arc::clone(&unflushed),
         );
         let ending = Arc::clone(&machine.ending);
-        let network = Network::new(Arc::clone(&links), Arc::clone(&shipping), &store);
-        let demands = Arc::clone(&network.demands);
-        let (raft, hold) = open_raft(&options, config, network, &store, machine).await?;
+        let (raft, hold) = open_raft(&options, config, &links, &shipping, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
             raft.clone(),
@@ -120,6 +118,7 @@ impl Raft {
         let reads = ReadIndex::new(raft.clone(), Arc::clone(&links), Arc::clone(&time), &store);
         let reads = Arc::new(reads);
         let contact = Arc::new(LeaderContact::default());
+        let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
         let server = Arc::new(Server {
             group: options.group,
             raft: raft.clone(),
@@ -131,9 +130,7 @@ impl Raft {
                 unapplied_max: fixed.unapplied_max,
             },
             conflicts,
-            demands,
-            applier: applier.clone(),
-            snapshots: Arc::new(receiver(&options, &parts, &raft, &keyspace, &shipping)),
+            snapshots: Arc::new(snapshots),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
@@ -253,10 +250,12 @@ fn receiver(
 async fn open_raft(
     options: &RaftOptions,
     mut config: Arc<openraft::Config>,
-    network: Network,
+    links: &Arc<Links>,
+    shipping: &Arc<Shipping>,
     store: &LogStore,
     machine: StateMachine,
 ) -> Result<(OpenRaft, Arc<ElectionHold>), StartError> {
+    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
     let node = raft_node(options.node);
     let held_for = store.awaited_leader.load(options.node).await?;
     Arc::make_mut(&mut config).enable_elect = held_for.is_none();

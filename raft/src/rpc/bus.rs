@@ -148,13 +148,6 @@ pub trait PeerBus: Send + Sync + 'static {
     fn process_ended(&self, _peer: NodeId) -> BoxFuture<'static, ()> {
         std::future::pending().boxed()
     }
-
-    /// The shortest round trip to `peer` that was measured. Load makes the others longer.
-    ///
-    /// A bus without connections need not implement this.
-    fn round_trip_min(&self, _peer: NodeId) -> Option<Duration> {
-        None
-    }
 }
 
 /// Why a peer request was not answered; the connection it came on is closed.

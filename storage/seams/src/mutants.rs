@@ -44,8 +44,6 @@ pub const MUTANT_NAMES: &[&str] = &[
     "forget_last_address",
     "forget_long_pop",
     "forget_uncertain_copy",
-    "forget_waiters",
-    "gather_without_timer",
     "health_by_last_upload",
     "join_ridden_batch",
     "keep_flushed_row",

@@ -242,7 +242,6 @@ pub(super) struct PeerRecord {
     last_error: Mutex<Option<String>>,
     heard_nanos: AtomicU64,
     round_trip_nanos: AtomicU64,
-    round_trip_nanos_min: AtomicU64,
     dialled_secrets: Arc<SecretSlot>,
     accepted_secrets: Arc<SecretSlot>,
     dialled: AtomicUsize,
@@ -266,7 +265,6 @@ impl PeerRecord {
             last_error: Mutex::default(),
             heard_nanos: AtomicU64::new(NEVER),
             round_trip_nanos: AtomicU64::new(NEVER),
-            round_trip_nanos_min: AtomicU64::new(NEVER),
             dialled_secrets: Arc::default(),
             accepted_secrets: Arc::default(),
             dialled: AtomicUsize::default(),
@@ -327,13 +325,6 @@ impl PeerRecord {
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
         let nanos = u64::try_from(round_trip.as_nanos()).unwrap_or(NEVER);
         self.round_trip_nanos.store(nanos, Ordering::Relaxed);
-        self.round_trip_nanos_min
-            .fetch_min(nanos, Ordering::Relaxed);
-    }
-
-    /// Very long until a ping was answered.
-    pub(super) fn round_trip_min(&self) -> Duration {
-        Duration::from_nanos(self.round_trip_nanos_min.load(Ordering::Relaxed))
     }
 
     pub(super) fn dial_failed(&self, class: PeerClass, reason: &str) {

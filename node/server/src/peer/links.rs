@@ -270,13 +270,6 @@ impl PeerLinks {
 }
 
 impl PeerBus for PeerLinks {
-    fn round_trip_min(&self, peer: NodeId) -> Option<Duration> {
-        match self.inner.mesh.get() {
-            Some(mesh) => mesh.round_trip_min(peer),
-            None => Some(self.inner.book.known(peer)?.round_trip_min()),
-        }
-    }
-
     fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
         match self.inner.mesh.get() {
             Some(mesh) => mesh.process_ended(peer),

@@ -56,10 +56,6 @@ impl GatedBus {
 }
 
 impl PeerBus for GatedBus {
-    fn round_trip_min(&self, peer: NodeId) -> Option<Duration> {
-        self.bus.round_trip_min(peer)
-    }
-
     fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
         self.bus.process_ended(peer)
     }
