@@ -12,8 +12,7 @@ use crate::base::type_config::TypeConfig;
 use crate::log::vote_record;
 use crate::rpc::message::{
     AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
-    RaftKind, ReadIndexReply, ReadIndexRequest, SnapshotBegin, SnapshotChunk, SnapshotReply,
-    TransferId,
+    RaftKind, ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
 };
 
 /// Decodes a request between nodes, envelope and body.
@@ -31,9 +30,8 @@ pub fn peer_request(bytes: &Bytes) {
         Some(RaftKind::SnapshotChunk) => check_body::<SnapshotChunk>(body),
         Some(RaftKind::SnapshotFinish) => check_body::<TransferId>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmRequest>(body),
-        Some(RaftKind::ReadIndex) => check_body::<ReadIndexRequest>(body),
-        // It has no body.
-        Some(RaftKind::Clock) | None => {}
+        // These have no body.
+        Some(RaftKind::ReadIndex | RaftKind::Clock) | None => {}
     }
 }
 

@@ -4,4 +4,3 @@ pub(crate) mod clocks;
 pub(crate) mod confirmation;
 pub(crate) mod read_index;
 mod rounds;
-mod voters;

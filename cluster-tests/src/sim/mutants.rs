@@ -6,7 +6,6 @@
 
 mod backups;
 mod list;
-mod reads;
 mod redis;
 mod relay;
 
@@ -19,7 +18,6 @@ use super::shards::{self, ShardRun};
 pub(crate) static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
     let mut all = [
         list::MUTANTS,
-        reads::MUTANTS,
         redis::MUTANTS,
         relay::MUTANTS,
         shards::mutants::MUTANTS,
