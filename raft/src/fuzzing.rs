@@ -12,7 +12,8 @@ use crate::base::type_config::TypeConfig;
 use crate::log::vote_record;
 use crate::rpc::message::{
     AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
-    RaftKind, ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
+    RaftKind, ReadIndexReply, ReadIndexRequest, SnapshotBegin, SnapshotChunk, SnapshotReply,
+    TransferId,
 };
 
 /// Decodes a request between nodes, envelope and body.
@@ -30,8 +31,9 @@ pub fn peer_request(bytes: &Bytes) {
         Some(RaftKind::SnapshotChunk) => check_body::<SnapshotChunk>(body),
         Some(RaftKind::SnapshotFinish) => check_body::<TransferId>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmRequest>(body),
-        // These have no body.
-        Some(RaftKind::ReadIndex | RaftKind::Clock) | None => {}
+        Some(RaftKind::ReadIndex) => check_body::<ReadIndexRequest>(body),
+        // It has no body.
+        Some(RaftKind::Clock) | None => {}
     }
 }
 

@@ -3,8 +3,8 @@
 pub(crate) mod awaited_leader;
 pub(crate) mod backlog;
 pub(crate) mod conflict;
+pub(crate) mod leader_cache;
 mod marker;
-pub(crate) mod sole_voter;
 pub(crate) mod store;
 pub(crate) mod submitted_vote;
 pub(crate) mod sync_mode;

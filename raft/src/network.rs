@@ -18,6 +18,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::future::try_join_all;
 use kelp_state::NodeId;
@@ -33,7 +34,7 @@ use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use crate::base::codec::Codec;
 use crate::base::type_config::{LogId, MemberNode, TypeConfig, Vote, empty_append, node_of};
 use crate::log::conflict::TermBoundaries;
-use crate::log::sole_voter::SoleVoter;
+use crate::log::leader_cache::LeaderCache;
 use crate::log::store::LogStore;
 use crate::rpc::bus::PeerClass;
 use crate::rpc::links::{Links, decode_reply};
@@ -51,7 +52,7 @@ type Appended = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 pub(crate) struct Network {
     links: Arc<Links>,
     shipping: Arc<Shipping>,
-    sole_voter: Arc<SoleVoter>,
+    leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
 }
 
@@ -60,16 +61,17 @@ impl Network {
         Self {
             links,
             shipping,
-            sole_voter: Arc::clone(&store.sole_voter),
+            leader_cache: Arc::clone(&store.leader_cache),
             term_boundaries: Arc::clone(&store.term_boundaries),
         }
     }
 
     fn client(&self, target: u64, class: PeerClass) -> Client {
-        self.sole_voter.note_replication();
+        self.leader_cache.note_replication();
         Client {
             links: Arc::clone(&self.links),
             shipping: Arc::clone(&self.shipping),
+            leader_cache: Arc::clone(&self.leader_cache),
             term_boundaries: Arc::clone(&self.term_boundaries),
             target: node_of(target),
             append_class: class,
@@ -98,6 +100,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct Client {
     links: Arc<Links>,
     shipping: Arc<Shipping>,
+    leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
     target: NodeId,
     append_class: PeerClass,
@@ -105,6 +108,12 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Every append that leaves is encoded here, so that reads cover the commit that it announces.
+    fn encode_append(&self, request: &AppendEntriesRequest<TypeConfig>) -> Bytes {
+        self.leader_cache.note_committed(request.leader_commit);
+        message::encode_request(RaftKind::Append, self.links.group, request)
+    }
+
     /// Deadline of an append, given the `bytes` in flight up to and including it.
     fn append_deadline(&self, bytes: usize) -> Duration {
         match self.append_class {
@@ -119,7 +128,7 @@ impl Client {
         let (links, deadline) = (&self.links, self.links.append_deadline(0));
         let calls = self.term_boundaries.ids().into_iter().map(|id| {
             let kind = RaftKind::Append;
-            let bytes = message::encode_request(kind, links.group, &empty_append(vote, Some(id)));
+            let bytes = self.encode_append(&empty_append(vote, Some(id)));
             links.call(self.target, PeerClass::Control, kind, bytes, deadline)
         });
         let replies = try_join_all(calls).await;
@@ -152,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         _option: RPCOption,
     ) -> Appended {
         let (links, kind, action) = (&self.links, RaftKind::Append, RPCTypes::AppendEntries);
-        let bytes = message::encode_request(kind, links.group, &request);
+        let bytes = self.encode_append(&request);
         let deadline = self.append_deadline(bytes.len());
         let call = links.call(self.target, self.append_class, kind, bytes, deadline);
         let failed = |error| links.rpc_error(error, self.target, action, deadline);

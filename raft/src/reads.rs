@@ -4,3 +4,4 @@ pub(crate) mod clocks;
 pub(crate) mod confirmation;
 pub(crate) mod read_index;
 mod rounds;
+mod voters;

@@ -149,7 +149,9 @@ impl Raft {
             applied, features, ..
         } = *inner.progress.borrow();
         let is_running = inner.status_changes.has_changed().is_ok();
-        if !is_running || features < inner.serves_from || !inner.reads.sole_voter.may_read(applied)
+        if !is_running
+            || features < inner.serves_from
+            || !inner.reads.leader_cache.may_read_alone(applied)
         {
             return None;
         }

@@ -6,6 +6,7 @@
 
 mod backups;
 mod list;
+mod reads;
 mod redis;
 mod relay;
 
@@ -18,6 +19,7 @@ use super::shards::{self, ShardRun};
 pub(crate) static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
     let mut all = [
         list::MUTANTS,
+        reads::MUTANTS,
         redis::MUTANTS,
         relay::MUTANTS,
         shards::mutants::MUTANTS,

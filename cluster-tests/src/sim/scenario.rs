@@ -3,6 +3,7 @@
 //! The seed decides everything that the script leaves open. The usual checks also apply:
 //! invariants, history and final convergence. A script fails if it does not reach its situation.
 
+mod askers;
 mod asking;
 mod clients;
 pub(super) mod copies;
@@ -66,6 +67,8 @@ pub(crate) fn all() -> &'static [Scenario] {
         reads::LATE_REPLIES,
         reads::BEFORE_FIRST_ENTRY,
         reads::TRANSFER,
+        askers::LEARNER,
+        askers::LATE_REQUEST,
         disks::STALLED_FOLLOWERS,
         elections::FALSE_MAJORITY,
         elections::RESTART_STORM,

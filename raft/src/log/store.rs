@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use futures_util::Stream;
 use futures_util::stream;
-use kelp_seams::Executor;
+use kelp_seams::{Executor, mutant};
 use kelp_state::GroupId;
 use kelp_state::shard::FIRST_SHARD;
 use kelp_storage::raft::{Log, LogEntry, LogIndex};
@@ -32,7 +32,7 @@ use crate::base::type_config::{
 };
 use crate::log::awaited_leader::AwaitedLeader;
 use crate::log::conflict::{CommittedElsewhere, TermBoundaries};
-use crate::log::sole_voter::SoleVoter;
+use crate::log::leader_cache::LeaderCache;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::log::sync_mode::{LogSync, SyncMode};
 use crate::log::{unread, vote_record};
@@ -51,7 +51,7 @@ pub(crate) struct LogStore {
     executor: Arc<dyn Executor>,
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
     pub(crate) submitted_vote: Arc<SubmittedVote>,
-    pub(crate) sole_voter: Arc<SoleVoter>,
+    pub(crate) leader_cache: Arc<LeaderCache>,
     pub(crate) awaited_leader: Arc<AwaitedLeader>,
     pub(crate) term_boundaries: Arc<TermBoundaries>,
     pub(crate) sync: Arc<LogSync>,
@@ -71,7 +71,7 @@ impl LogStore {
             log,
             executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
-            sole_voter: Arc::default(),
+            leader_cache: Arc::default(),
             term_boundaries: Arc::default(),
             read_ahead: None,
             speculator: None,
@@ -227,8 +227,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         // Record the vote before the disk write, and so before anything that depends on it.
         self.submitted_vote.note(vote);
-        // A new vote may end this node's leadership, so reads need a round from now on.
-        self.sole_voter.revoke();
+        // A new vote may end this node's leadership, so reads must ask the core again.
+        self.leader_cache.revoke();
         let awaited = &self.awaited_leader;
         let needs_marker = awaited.needs_marker(vote);
         if needs_marker {
@@ -244,6 +244,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        self.leader_cache.note_committed(committed);
         let Some(committed) = committed else {
             return Ok(());
         };
@@ -278,11 +279,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Before the append: entries are readable at once, so replication could send them, and a
         // new member could acknowledge a write that a read without a round has not seen.
         let is_membership = |entry: &LogEntry| payload::is_membership(&entry.payload);
-        if entries.iter().any(is_membership) {
-            self.sole_voter.revoke();
+        if entries.iter().any(is_membership) && !mutant!("keep_leader_state") {
+            self.leader_cache.revoke();
         }
         if let Some(last) = entries.last() {
-            self.sole_voter.note_append(last.index);
+            self.leader_cache.note_append(last.index);
         }
         if let Some(read_ahead) = &self.read_ahead {
             for entry in &entries {

@@ -30,7 +30,7 @@ use super::{Appended, Client, Window, appended, last_of};
 use crate::base::type_config::{LogId, TypeConfig};
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, decode_reply};
-use crate::rpc::message::{self, RaftKind};
+use crate::rpc::message::RaftKind;
 use crate::snapshot::Followers;
 
 /// A sent request with its reply.
@@ -91,7 +91,7 @@ where
 
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
         let links = &self.client.links;
-        let encoded = message::encode_request(RaftKind::Append, links.group, request);
+        let encoded = self.client.encode_append(request);
         let bytes = encoded.len();
         self.in_flight_bytes += bytes;
         let in_flight_bytes = self.in_flight_bytes;

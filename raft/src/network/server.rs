@@ -25,7 +25,7 @@ use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
 use crate::rpc::message::{
     AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
-    RaftKind, SnapshotBegin, SnapshotReply,
+    RaftKind, ReadIndexRequest, SnapshotBegin, SnapshotReply,
 };
 use crate::snapshot::Receiver;
 use crate::snapshot::state_machine::OpenRaft;
@@ -82,7 +82,7 @@ impl Server {
             RaftKind::Append => self.append(from, body)?,
             RaftKind::Vote | RaftKind::PreVote => self.vote(from, kind, body)?,
             RaftKind::Transfer => self.transfer(from, body)?,
-            RaftKind::ReadIndex => self.read_index(),
+            RaftKind::ReadIndex => self.read_index(from, decode(body)?),
             RaftKind::Confirm => self.confirm(from, body)?,
             RaftKind::Clock => self.replicated_clock(),
             RaftKind::SnapshotBegin => self.snapshot_begin(from, body)?,
@@ -160,9 +160,9 @@ impl Server {
         Ok(answer.boxed())
     }
 
-    fn read_index(&self) -> Answer {
+    fn read_index(&self, from: NodeId, request: ReadIndexRequest) -> Answer {
         let reads = Arc::clone(&self.reads);
-        async move { Ok(reads.answer_peer().await.encode()) }.boxed()
+        async move { Ok(reads.answer_peer(from, request.vote).await.encode()) }.boxed()
     }
 
     /// Answered from memory, because the core and the disk may both be blocked.

@@ -3,12 +3,16 @@
 //! The leader sends its vote to the voters. A voter confirms if and only if the last vote submitted
 //! to its log is not greater. The check is in memory and never waits for the disk or the core.
 //!
-//! *If a majority confirms a leader of vote V, no leader of a greater vote had committed anything
-//! when the requests were sent.* Suppose a leader of vote W > V had. A majority had accepted its
+//! A follower that asks for a read index sends its vote along, and so confirms for its own reads.
+//!
+//! *If a majority confirms a leader of vote V with votes that were read after a read began, no leader of a
+//! greater vote had committed anything when the read began.* Suppose a leader of vote W > V had. A majority had accepted its
 //! entries, and openraft makes a node submit W or a greater vote to its log before accepting any.
 //! That majority shares a voter with the one that confirmed V. Submitted votes never decrease, so
 //! this voter knew a vote greater than V and cannot have confirmed.
 //!
+//! - The leader's position is also read after the read began, so it covers this and earlier leaders.
+//!   The order of the position and the votes does not matter.
 //! - After a power loss, a voter may have lost a vote that was not yet durable. It had accepted
 //!   nothing from that leader, because openraft waits for the vote to be durable first.
 //! - Learners count in neither majority. In a joint configuration each voter set needs its own
@@ -18,42 +22,8 @@
 
 use std::collections::BTreeSet;
 
+use kelp_seams::mutant;
 use kelp_state::NodeId;
-use openraft::{RaftState, ServerState};
-
-use crate::base::type_config::{LogId, TypeConfig, Vote, voter_sets};
-
-/// A consistent copy of a leader's core state.
-#[derive(Debug)]
-pub(crate) struct LeaderState {
-    pub(crate) vote: Vote,
-    /// An entry of this leader, at or after everything acknowledged by it or by earlier leaders.
-    pub(crate) position: LogId,
-    /// The voter sets that must each reach a majority; several in a joint configuration.
-    pub(crate) voters: Vec<BTreeSet<NodeId>>,
-}
-
-impl LeaderState {
-    /// `None` if the node does not lead.
-    pub(crate) fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
-        let vote = *state.vote_ref();
-        if state.server_state != ServerState::Leader || !vote.committed {
-            return None;
-        }
-        // The commit index is known to cover earlier terms only once this leader has committed an
-        // entry. Until then use the last entry, which is at or after its first.
-        let is_own = |id: &&LogId| id.leader_id == vote.leader_id;
-        let committed = state.cluster_committed().filter(is_own);
-        let position = committed.or_else(|| state.log_ids.last().filter(is_own))?;
-        let membership = state.membership_state.effective().membership();
-
-        Some(Self {
-            vote,
-            position: *position,
-            voters: voter_sets(membership),
-        })
-    }
-}
 
 /// A voter's reply to a confirmation request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,10 +81,19 @@ impl<'a> Tally<'a> {
 
     /// The voters that have not answered.
     pub(crate) fn silent(&self) -> BTreeSet<NodeId> {
-        let voters = self.voters.iter().flatten();
-        let silent = voters
-            .filter(|voter| !self.confirming.contains(voter) && !self.refusing.contains(voter));
-        silent.copied().collect()
+        let voters = self.voters.iter().flatten().copied();
+        voters.filter(|voter| self.is_silent(*voter)).collect()
+    }
+
+    /// Whether `node` is a voter that has not answered.
+    pub(crate) fn is_silent(&self, node: NodeId) -> bool {
+        self.voters.iter().any(|voters| voters.contains(&node))
+            && !self.confirming.contains(&node)
+            && !self.refusing.contains(&node)
+    }
+
+    pub(crate) fn into_confirming(self) -> BTreeSet<NodeId> {
+        self.confirming
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
@@ -131,6 +110,9 @@ impl<'a> Tally<'a> {
     fn is_majority(&self, counts: impl Fn(&NodeId) -> bool) -> bool {
         let has_majority = |voters: &BTreeSet<NodeId>| {
             let count = voters.iter().filter(|voter| counts(voter)).count();
+            if mutant!("learner_confirms") && self.confirming.len() > voters.len() / 2 {
+                return true;
+            }
             count > voters.len() / 2
         };
         !self.voters.is_empty() && self.voters.iter().all(has_majority)

@@ -14,36 +14,33 @@
 //! have fixed its position. There is no lease, so reads never depend on clocks. They also continue
 //! while the followers' disks stall.
 //!
+//! With three voters, a follower and its leader are a majority. So the leader answers a follower at
+//! once, and a read takes one round trip on any node.
+//!
 //! The last round's result is cached. Stale reads use it if that round began recently enough.
 
-use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId, Term};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
-use tokio::time::Instant;
 
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
 use crate::base::type_config::{LogId, Vote, node_of};
-use crate::log::sole_voter::SoleVoter;
+use crate::log::leader_cache::{LeaderCache, LeaderState};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::reads::clocks::ReplicatedClock;
-use crate::reads::confirmation::{Answer, LeaderState, Tally, Verdict};
+use crate::reads::confirmation::{Answer, Tally, Verdict};
 use crate::reads::rounds::Rounds;
+use crate::reads::voters::Voters;
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
-use crate::rpc::message::{
-    self, ConfirmReply, ConfirmRequest, RaftKind, ReadIndexReply, ReadPoint,
-};
+use crate::rpc::message::{self, RaftKind, ReadIndexReply, ReadIndexRequest, ReadPoint};
 use crate::snapshot::state_machine::OpenRaft;
 
 /// A position that included everything committed when its round began.
@@ -64,12 +61,11 @@ pub(crate) struct ReadIndex {
     links: Arc<Links>,
     time: Arc<ReplicatedClock>,
     submitted_vote: Arc<SubmittedVote>,
-    pub(crate) sole_voter: Arc<SoleVoter>,
-    /// Numbers the confirmation rounds.
-    round: AtomicU64,
+    pub(crate) leader_cache: Arc<LeaderCache>,
+    voters: Voters,
     /// When the last round began in which a majority confirmed this node.
     confirmed: Lock<Option<Monotonic>>,
-    /// Rounds that ask a majority; used by reads of this node and of its followers.
+    /// Rounds that ask a majority; for reads of this node, and of nodes that are no majority with it.
     local: Rounds<Waiter>,
     /// Rounds that ask the leader.
     remote: Rounds<Waiter>,
@@ -94,11 +90,11 @@ impl ReadIndex {
     ) -> Self {
         Self {
             raft,
+            voters: Voters::new(Arc::clone(&links)),
             links,
             time,
             submitted_vote: Arc::clone(&store.submitted_vote),
-            sole_voter: Arc::clone(&store.sole_voter),
-            round: AtomicU64::new(0),
+            leader_cache: Arc::clone(&store.leader_cache),
             confirmed: Lock::default(),
             local: Rounds::new(),
             remote: Rounds::new(),
@@ -143,13 +139,36 @@ impl ReadIndex {
         }
     }
 
-    /// Answers a follower's read index request.
-    pub(crate) async fn answer_peer(self: &Arc<Self>) -> ReadIndexReply {
-        match self.join(Side::Local).await {
-            Ok(Ok(point)) => ReadIndexReply::Point(point),
-            Ok(Err(ReadError::NoLeader { leader })) => ReadIndexReply::NotLeader(leader),
-            Ok(Err(_)) | Err(_) => ReadIndexReply::NoQuorum,
+    /// Answers the read index request of the node `from`, which has submitted `vote`.
+    pub(crate) async fn answer_peer(
+        self: &Arc<Self>,
+        from: NodeId,
+        vote: Option<Vote>,
+    ) -> ReadIndexReply {
+        match self.point_for(from, vote).await {
+            Ok(point) => ReadIndexReply::Point(point),
+            Err(ReadError::NoLeader { leader }) => ReadIndexReply::NotLeader(leader),
+            Err(_) => ReadIndexReply::NoQuorum,
         }
+    }
+
+    /// Needs no round if the two nodes are a majority. The vote counts only for the reads of `from`:
+    /// other reads may have begun after it was read.
+    async fn point_for(self: &Arc<Self>, from: NodeId, vote: Option<Vote>) -> RoundResult {
+        let leading = self.leading().await?;
+        let mut tally = self.tally(&leading);
+        if let Some(vote) = vote {
+            tally.note(from, Answer::of(vote <= leading.vote));
+        }
+        if tally.verdict() != Verdict::Leads && !mutant!("trust_asker") {
+            let shared = self.join(Side::Local).await;
+            return shared.unwrap_or(Err(ReadError::Stopped));
+        }
+        let result = self.point_when_known(&leading.position).await;
+        if mutant!("share_askers_vote") {
+            deliver(self.local.steal(), &result);
+        }
+        result
     }
 
     /// Resolves when a round has panicked; the replica must then stop.
@@ -184,10 +203,7 @@ impl ReadIndex {
                 self.prove(ConfirmedPoint { asked, point });
             }
             self.rounds(side).finish(waiting.len());
-            for waiter in waiting {
-                // A waiter whose deadline passed is gone.
-                drop(waiter.send(result.clone()));
-            }
+            deliver(waiting, &result);
         }
     }
 
@@ -203,90 +219,42 @@ impl ReadIndex {
             return self.applied_point();
         }
         let asked = self.time.clock.monotonic();
-        // Read before the core's state, so that a vote or membership in between cancels the grant.
-        let revocations = self.sole_voter.revocations();
-        // Read after the round began, so that it covers everything acknowledged before.
-        let leading = self.raft.with_raft_state(LeaderState::of).await;
-        let Some(leading) = leading.map_err(|_| ReadError::Stopped)? else {
-            let leader = self.leader().filter(|leader| *leader != self.links.node);
-            return Err(ReadError::NoLeader { leader });
-        };
-        // The voters are asked after the position is fixed. Their answers then prove that no later
-        // leader had committed beyond it.
-        match self.ask_voters(&leading).await {
+        let leading = self.leading().await?;
+        match self
+            .voters
+            .confirm(self.tally(&leading), leading.vote)
+            .await
+        {
             Verdict::Leads => {
                 self.note_confirmed(asked);
-                let LogId { leader_id, index } = leading.position;
-                let mut voters = leading.voters.iter().flatten();
-                if voters.all(|voter| *voter == self.links.node) {
-                    self.sole_voter.grant(revocations, LogIndex::new(index));
-                }
-                self.point_when_known(Term::new(leader_id.term), LogIndex::new(index))
-                    .await
+                self.point_when_known(&leading.position).await
             }
             Verdict::Replaced => Err(ReadError::NoLeader { leader: None }),
             Verdict::Open => Err(ReadError::NoQuorum),
         }
     }
 
-    /// Asks the voters to confirm this leader, for at most one election timeout. Retries silent
-    /// voters after each heartbeat interval, since connections may have broken.
-    async fn ask_voters(&self, leading: &LeaderState) -> Verdict {
-        let timing = self.links.timing;
-        let round = self.round.fetch_add(1, Ordering::Relaxed) + 1;
+    /// This node's state as a leader. Its position covers everything acknowledged before the call.
+    async fn leading(&self) -> Result<LeaderState, ReadError> {
+        let seen = match self.leader_cache.get() {
+            Ok(cached) => return Ok(cached),
+            Err(seen) => seen,
+        };
+        let leading = self.raft.with_raft_state(LeaderState::of).await;
+        let Some(leading) = leading.map_err(|_| ReadError::Stopped)? else {
+            let leader = self.leader().filter(|leader| *leader != self.links.node);
+            return Err(ReadError::NoLeader { leader });
+        };
+        self.leader_cache.store(seen, &leading);
+        Ok(leading)
+    }
+
+    /// A tally with this node's own answer.
+    fn tally<'a>(&self, leading: &'a LeaderState) -> Tally<'a> {
         let mut tally = Tally::new(&leading.voters);
         let own = Answer::of(self.submitted_vote.confirms(&leading.vote));
         tally.note(self.links.node, own);
-        let mut answers = FuturesUnordered::new();
-        let until = Instant::now() + timing.election_max;
-        loop {
-            let ask = |voter| self.ask_voter(voter, round, leading.vote);
-            answers.extend(tally.silent().into_iter().map(ask));
-            let again = until.min(Instant::now() + timing.heartbeat);
-            loop {
-                let verdict = tally.verdict();
-                if verdict != Verdict::Open {
-                    return verdict;
-                }
-                match tokio::time::timeout_at(again, answers.next()).await {
-                    Ok(Some((voter, Some(answer)))) => tally.note(voter, answer),
-                    Ok(Some((_, None))) => {}
-                    Ok(None) | Err(_) => break,
-                }
-            }
-            tokio::time::sleep_until(again).await;
-            if again == until {
-                return Verdict::Open;
-            }
-        }
-    }
-
-    /// Asks one voter; no answer if it cannot be reached.
-    fn ask_voter(
-        &self,
-        voter: NodeId,
-        round: u64,
-        vote: Vote,
-    ) -> impl Future<Output = (NodeId, Option<Answer>)> + use<> {
-        let (kind, deadline) = (RaftKind::Confirm, self.links.timing.election_max);
-        let request =
-            message::encode_request(kind, self.links.group, &ConfirmRequest { round, vote });
-        let call = self
-            .links
-            .call(voter, PeerClass::Control, kind, request, deadline);
-        async move {
-            let answer = match call.await {
-                Err(_) => None,
-                Ok(body) => match ConfirmReply::decode(body) {
-                    Ok(reply) => (reply.round == round).then(|| Answer::of(reply.confirms)),
-                    Err(error) => {
-                        tracing::warn!(peer = %voter, %error, "malformed confirmation reply");
-                        None
-                    }
-                },
-            };
-            (voter, answer)
-        }
+        tally
     }
 
     async fn ask_leader(&self) -> RoundResult {
@@ -300,7 +268,9 @@ impl ReadIndex {
             return self.applied_point();
         }
         let kind = RaftKind::ReadIndex;
-        let request = message::request_header(kind as u8, self.links.group, 0).freeze();
+        // Read after the round began, so that it confirms the leader for these reads.
+        let vote = self.submitted_vote.get();
+        let request = message::encode_request(kind, self.links.group, &ReadIndexRequest { vote });
         // The leader waits one election timeout for its quorum; allow as much for the network.
         let deadline = self.links.timing.election_max.saturating_mul(2);
         let call = self
@@ -321,14 +291,13 @@ impl ReadIndex {
 
     /// Adds the current time, which followers sync to. A leader may not know it until its first
     /// entry is applied, which the read must wait for anyway.
-    async fn point_when_known(&self, term: Term, index: LogIndex) -> RoundResult {
+    async fn point_when_known(&self, position: &LogId) -> RoundResult {
+        if self.time.known_now().is_some() {
+            return Ok(self.point_at(position));
+        }
         let time_max = self.links.timing.election_max;
         match tokio::time::timeout(time_max, self.time.known()).await {
-            Ok(true) => Ok(ReadPoint {
-                term,
-                index,
-                time: self.time.now(),
-            }),
+            Ok(true) => Ok(self.point_at(position)),
             Ok(false) => Err(ReadError::NoLeader { leader: None }),
             Err(_) => Err(ReadError::NoQuorum),
         }
@@ -354,6 +323,13 @@ impl ReadIndex {
         let metrics = self.raft.server_metrics();
         let leader = metrics.borrow_watched().current_leader;
         leader.map(node_of)
+    }
+}
+
+fn deliver(waiters: Vec<Waiter>, result: &RoundResult) {
+    for waiter in waiters {
+        // A waiter whose deadline passed is gone.
+        drop(waiter.send(result.clone()));
     }
 }
 

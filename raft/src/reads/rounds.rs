@@ -51,6 +51,11 @@ impl<W> Rounds<W> {
         state.is_running.then(|| std::mem::take(&mut state.waiting))
     }
 
+    /// Only for a planted bug: takes the waiters from their round.
+    pub(super) fn steal(&self) -> Vec<W> {
+        std::mem::take(&mut self.0.lock().waiting)
+    }
+
     /// Notes the end of a round, before its `count` waiters get the result.
     pub(super) fn finish(&self, count: usize) {
         let mut state = self.0.lock();

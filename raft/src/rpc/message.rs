@@ -20,7 +20,7 @@ use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 pub(crate) use append::AppendReply;
 pub(crate) use election::Candidacy;
 pub use read::ReadPoint;
-pub(crate) use read::{ClockReply, ConfirmReply, ConfirmRequest, ReadIndexReply};
+pub(crate) use read::{ClockReply, ConfirmReply, ConfirmRequest, ReadIndexReply, ReadIndexRequest};
 pub(crate) use snapshot::{
     BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Meta, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,
     TransferId,

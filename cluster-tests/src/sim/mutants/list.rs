@@ -4,7 +4,7 @@ use super::Mutant;
 use super::Needs::{Faults, Scenario, Traffic, Workload};
 use crate::sim::plan::FaultKind::{
     Blackout, Clock, DiskError, Flapping, Freeze, Halves, Isolation, Kill, Members, Names, Partial,
-    PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
+    PowerCut, Restart, Stall, Storm,
 };
 
 /// Sorted by name.
@@ -80,14 +80,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
               power cut the state is ahead of the log, which its owner has to throw away.",
         needs: Faults(&[Stall]),
         finder: "flushed never beyond what the log has durable, but for a snapshot",
-    },
-    Mutant {
-        name: "follower_serves_stale",
-        place: "raft/src/reads/read_index.rs",
-        bug: "A follower answers reads from its own state without asking the leader for a \
-              position.",
-        needs: Faults(&[Storm, Stall, Isolation, SlowDisk, Freeze]),
-        finder: "log order of reads through followers",
     },
     Mutant {
         name: "forget_last_address",
@@ -217,34 +209,11 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "the scenario `rolling-upgrade`",
     },
     Mutant {
-        name: "read_alone_after_growth",
-        place: "raft/src/log/sole_voter.rs",
-        bug: "A node that was the only voter keeps reading without a round after others have \
-              joined. It misses what another leader commits.",
-        needs: Scenario("sole-voter"),
-        finder: "the scenario `sole-voter`",
-    },
-    Mutant {
-        name: "read_before_apply",
-        place: "raft/src/replica.rs",
-        bug: "A read finds out which entry it must see and does not wait until that is applied.",
-        needs: Faults(&[Transfer, Kill, Stall, SlowDisk]),
-        finder: "log order of reads through followers and new leaders",
-    },
-    Mutant {
         name: "read_without_deadline",
         place: "node/server/src/ports/connections/lane/giving_up.rs",
         bug: "A read in a failed round joins the next one, whatever its deadline.",
         needs: Traffic,
         finder: "an answer to each call within its deadline",
-    },
-    Mutant {
-        name: "read_without_read_index",
-        place: "raft/src/reads/read_index.rs",
-        bug: "A leader answers reads from its own state without asking a majority whether it \
-              still leads. Cut off and replaced, it keeps serving what others have overwritten.",
-        needs: Faults(&[Isolation, Halves, Partial, Freeze]),
-        finder: "log order of register and monotonic reads",
     },
     Mutant {
         name: "recover_without_log",
@@ -358,14 +327,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
               node knows no members: it neither votes nor leads.",
         needs: Faults(&[Kill, Restart, PowerCut, Blackout]),
         finder: "a healthy majority makes no progress; equal membership at equal applied index",
-    },
-    Mutant {
-        name: "stale_without_proof",
-        place: "raft/src/replica.rs",
-        bug: "A read that may be a little stale is served whatever the age of what the node \
-              knows. Cut off for long, it returns what was true long ago.",
-        needs: Faults(&[Isolation, Halves, Partial, Stall, Freeze]),
-        finder: "log order of reads that may be stale, by the age that they allow",
     },
     Mutant {
         name: "stamp_by_own_clock",

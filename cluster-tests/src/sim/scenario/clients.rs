@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Scenario, demand, follower, leader, reach, staged};
+use kelp_state::NodeId;
+
+use super::{Scenario, demand, follower, leader, reach, seen, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Fact, Failure, NetProfile};
@@ -58,8 +60,15 @@ fn retried(world: &mut World) -> Result<(), Failure> {
     while deaths < DEATHS_MIN || (deaths < DEATHS_MAX && retried(world) == 0) {
         deaths += 1;
         let old = leader(world)?;
-        world.cluster.kill(old, Death::Process);
         let rest = world.cluster.others(old);
+        // Only a write that survives its leader without a reply can be committed twice.
+        // The check after the loop tells whether such a moment was hit.
+        world.pass_until(Duration::from_secs(1), |world| {
+            let committed = seen(world, old).and_then(|seen| seen.core_committed);
+            let last = |node: &NodeId| seen(world, *node).and_then(|seen| seen.last);
+            rest.iter().all(|node| last(node) > committed)
+        })?;
+        world.cluster.kill(old, Death::Process);
         world.demand_progress(&rest, OUTAGE_MAX)?;
         world.cluster.start(old);
         world.pass(Duration::from_secs(1))?;

@@ -261,7 +261,7 @@ pub(super) fn heal_clients(world: &World, to: &[NodeId]) {
 }
 
 /// Starts a read at `node` every millisecond for `time`.
-fn read_for(
+pub(super) fn read_for(
     world: &mut World,
     reads: &mut Reads,
     node: NodeId,

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use futures_util::future::join_all;
 
 use super::*;
+use crate::base::type_config::Vote;
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
@@ -105,7 +106,7 @@ async fn reads_continue_while_follower_disks_stall() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_on_the_leader_share_one_request_per_voter() {
+async fn reads_on_the_leader_share_a_round() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
     let questions = count_confirm_requests(&cluster);
@@ -113,5 +114,45 @@ async fn reads_on_the_leader_share_one_request_per_voter() {
     assert!(reads.iter().all(Result::is_ok));
     let count = questions();
     // The first read may have begun a round of its own.
-    assert!([2, 4].contains(&count), "{count} questions");
+    assert!((1..=3).contains(&count), "{count} questions");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_needs_no_round_if_it_is_a_majority_with_the_leader() {
+    for (voter_count, needs_round) in [(3, false), (5, true)] {
+        let cluster = Cluster::start(ClusterOptions::new(voter_count)).await;
+        let (_, follower) = cluster.leader_and_follower().await;
+        let questions = count_confirm_requests(&cluster);
+        cluster.raft(follower).read_index(DEADLINE).await.unwrap();
+        assert_eq!(questions() > 0, needs_round, "{voter_count} voters");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_with_a_later_vote_or_none_needs_a_round() {
+    let cluster = Cluster::start(ClusterOptions::new(3)).await;
+    let (leader, follower) = cluster.leader_and_follower().await;
+    let raft = cluster.raft(leader);
+    let later = Vote::new(raft.status().term.get() + 1, raft_node(follower));
+    for vote in [Some(later), None] {
+        let questions = count_confirm_requests(&cluster);
+        raft.inner.reads.answer_peer(follower, vote).await;
+        assert!(questions() > 0, "{vote:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_asks_one_voter_and_turns_to_the_other_if_that_is_silent() {
+    let cluster = Cluster::start(ClusterOptions::new(3)).await;
+    let leader = cluster.leader().await;
+    let raft = cluster.raft(leader);
+    for silent in cluster.followers(leader) {
+        cluster.network.isolate(&[silent]);
+        raft.read_index(Duration::from_millis(20)).await.unwrap();
+        let questions = count_confirm_requests(&cluster);
+        for _ in 0..10 {
+            raft.read_index(DEADLINE).await.unwrap();
+        }
+        assert_eq!(questions(), 10);
+    }
 }

@@ -1,6 +1,6 @@
 //! Messages for reads: read index, leader confirmation and the replicated clock.
 //!
-//! The requests for a read index and for the clock have no body.
+//! The request for the clock has no body.
 
 use bytes::{BufMut, BytesMut};
 use kelp_state::{LogIndex, NodeId, StampMillis, Term};
@@ -23,6 +23,32 @@ pub struct ReadPoint {
     /// The leader's current stamp. Remaining TTLs count from here, because the time in the state
     /// advances only with writes.
     pub time: StampMillis,
+}
+
+/// Asks the leader for a read index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReadIndexRequest {
+    /// The sender's submitted vote, read after its reads began. Without it, the body is empty.
+    pub(crate) vote: Option<Vote>,
+}
+
+impl Codec for ReadIndexRequest {
+    fn put(&self, out: &mut BytesMut) {
+        if let Some(vote) = self.vote {
+            vote.put(out);
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let vote = (reader.remaining() > 0).then(|| Vote::read(reader));
+        Ok(Self {
+            vote: vote.transpose()?,
+        })
+    }
+
+    fn capacity(&self) -> usize {
+        VOTE_BYTES
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +104,7 @@ impl Codec for ReadIndexReply {
 }
 
 /// Asks a voter whether it knows of a leader or candidate after the sender.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConfirmRequest {
     /// The round of reads that waits for the answer.
     pub(crate) round: u64,

@@ -267,6 +267,14 @@ fn transfers_survive_the_wire() {
 }
 
 #[test]
+fn a_request_for_a_read_index_may_lack_the_vote() {
+    let vote = Some(Vote::new_committed(3, 2));
+    check_round_trip(&ReadIndexRequest { vote });
+    let empty = ReadIndexRequest::decode(Bytes::new());
+    assert_eq!(empty, Ok(ReadIndexRequest { vote: None }));
+}
+
+#[test]
 fn read_replies_survive_the_wire() {
     let point = ReadPoint {
         term: Term::new(3),
@@ -309,6 +317,7 @@ proptest! {
         let _ = VoteResponse::<TypeConfig>::decode(bytes.clone());
         let _ = TransferLeaderRequest::<TypeConfig>::decode(bytes.clone());
         let _ = TransferLeaderResponse::<TypeConfig>::decode(bytes.clone());
+        let _ = ReadIndexRequest::decode(bytes.clone());
         let _ = ReadIndexReply::decode(bytes.clone());
         let _ = SnapshotBegin::decode(bytes.clone());
         let _ = SnapshotChunk::decode(bytes.clone());
