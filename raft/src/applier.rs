@@ -136,6 +136,8 @@ pub(crate) struct ApplierParts {
 #[derive(Clone)]
 pub(crate) struct Applier {
     mailbox: Arc<Mailbox>,
+    observer: Arc<dyn ApplyObserver>,
+    changes: Changes,
     pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) published: Arc<Published>,
     pub(crate) read_ahead: ReadAhead,
@@ -167,6 +169,7 @@ impl Applier {
             mailbox: Arc::clone(&mailbox),
             node: parts.node,
         };
+        let (observer, changes) = (Arc::clone(&parts.observer), parts.changes.clone());
         let job = ApplierJob {
             parts,
             mailbox: Arc::clone(&mailbox),
@@ -182,6 +185,8 @@ impl Applier {
         mailbox.job.get_or_init(|| job);
         Ok(Self {
             mailbox,
+            observer,
+            changes,
             progress,
             published,
             read_ahead,
@@ -223,6 +228,14 @@ impl Applier {
         if let Some(job) = self.mailbox.job.get() {
             job.step_inline();
         }
+    }
+
+    /// Whether a client waits for the effects of entries that are not applied yet.
+    pub(crate) fn has_waiters(&self) -> bool {
+        let listener = self.mailbox.listener();
+        self.changes.has_waiters()
+            || self.observer.has_waiters()
+            || listener.is_some_and(|listener| listener.has_waiters())
     }
 
     pub(crate) fn listen(&self, listener: Weak<dyn ChangeListener>) {

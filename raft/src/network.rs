@@ -6,6 +6,7 @@
 //! preserves call order, so several can be in flight.
 
 mod commit_notice;
+pub(crate) mod demand;
 pub(crate) mod election_hold;
 pub(crate) mod failover;
 pub(crate) mod heartbeat;
@@ -42,6 +43,7 @@ use crate::rpc::message::{self, AppendReply, Candidacy, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
 use commit_notice::MergedNotices;
+use demand::{Demand, Demands};
 use pipeline::Pipeline;
 use window::Window;
 
@@ -54,6 +56,7 @@ pub(crate) struct Network {
     shipping: Arc<Shipping>,
     leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
+    pub(crate) demands: Arc<Demands>,
 }
 
 impl Network {
@@ -63,6 +66,7 @@ impl Network {
             shipping,
             leader_cache: Arc::clone(&store.leader_cache),
             term_boundaries: Arc::clone(&store.term_boundaries),
+            demands: Arc::default(),
         }
     }
 
@@ -73,6 +77,7 @@ impl Network {
             shipping: Arc::clone(&self.shipping),
             leader_cache: Arc::clone(&self.leader_cache),
             term_boundaries: Arc::clone(&self.term_boundaries),
+            demand: self.demands.of(node_of(target)),
             target: node_of(target),
             append_class: class,
             window: Window::default(),
@@ -102,6 +107,7 @@ pub(crate) struct Client {
     shipping: Arc<Shipping>,
     leader_cache: Arc<LeaderCache>,
     term_boundaries: Arc<TermBoundaries>,
+    demand: Arc<Demand>,
     target: NodeId,
     append_class: PeerClass,
     window: Window,
@@ -177,7 +183,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, MergedNotices::new(input)));
+        let requests = MergedNotices::new(input, Arc::clone(&self.demand));
+        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, requests));
         Box::pin(std::future::ready(Ok(replies)))
     }
 

@@ -197,6 +197,7 @@ impl Raft {
         let mut progress = self.inner.progress.clone();
         if progress.borrow().applied < Some(index) {
             self.inner.reads_waited.fetch_add(1, Ordering::Relaxed);
+            self.inner.reads.note_wait_for(index);
         }
         let serves_from = self.inner.serves_from;
         let reached = progress.wait_for(|progress| {

@@ -10,6 +10,7 @@ use kelp_seams::Clock;
 use kelp_server::node::{
     Node, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
 };
+use kelp_server::replica::Replica;
 use kelp_server::replica::features::SERVING_FEATURES;
 use kelp_server::security::tls::PortTls;
 use kelp_state::{KnownFeatures, NodeId};
@@ -33,6 +34,8 @@ pub(super) const SPAN: &str = "sim";
 pub(crate) struct Inside {
     /// The replica.
     pub(crate) raft: Raft,
+    /// Its write path.
+    pub(crate) replica: Arc<Replica>,
     /// The engine.
     pub(crate) database: Database,
     /// What it knows of the scheduled backups.
@@ -428,6 +431,7 @@ async fn run_node(
     };
     *lock(&phase) = Phase::Running(Inside {
         raft: node.raft().clone(),
+        replica: node.replica(),
         database: node.database().clone(),
         backups: node.backup_reports(),
         counted: node.takes_part(),

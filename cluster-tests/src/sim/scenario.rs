@@ -12,6 +12,7 @@ mod differences;
 mod disks;
 mod elections;
 mod expiry;
+mod gathering;
 mod holds;
 mod members;
 mod old_data;
@@ -68,6 +69,7 @@ pub(crate) fn all() -> &'static [Scenario] {
         reads::BEFORE_FIRST_ENTRY,
         reads::TRANSFER,
         askers::LEARNER,
+        askers::BEFORE_FIRST_COMMIT,
         askers::LATE_REQUEST,
         disks::STALLED_FOLLOWERS,
         elections::FALSE_MAJORITY,
@@ -107,6 +109,8 @@ pub(crate) fn all() -> &'static [Scenario] {
         upgrades::ROLLING,
         old_data::CONVERSION,
         holds::HELD_WRITES,
+        gathering::WRITERS_LEAVE,
+        gathering::WATCHED_FOLLOWER,
     ]
 }
 

@@ -377,6 +377,11 @@ impl Node {
         &self.replica.raft
     }
 
+    /// The write path of the replica, for white-box tests.
+    pub fn replica(&self) -> Arc<Replica> {
+        Arc::clone(&self.replica)
+    }
+
     /// The database, for white-box tests.
     pub fn database(&self) -> &Database {
         &self.database

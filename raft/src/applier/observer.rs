@@ -33,6 +33,11 @@ pub trait ApplyObserver: Send + Sync {
     /// state; no view will be delivered for it or earlier ones. Propose them again for their
     /// outcomes.
     fn installed(&self, index: LogIndex, own_last: Option<(Boot, BatchNumber)>);
+
+    /// Whether reads wait for the views of sub-batches.
+    fn has_waiters(&self) -> bool {
+        false
+    }
 }
 
 /// Receives the effects of all entries, in log order, on the applier's thread.
@@ -55,4 +60,7 @@ pub trait ChangeListener: Send + Sync {
 
     /// A snapshot was installed, so changes and events were skipped.
     fn skipped(&self);
+
+    /// Whether a client waits for changes or events. A follower then learns of commits sooner.
+    fn has_waiters(&self) -> bool;
 }

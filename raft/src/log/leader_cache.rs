@@ -92,6 +92,11 @@ impl LeaderCache {
         state.committed = state.committed.max(committed);
     }
 
+    /// The last entry that this node knows as committed.
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        self.state.lock().committed
+    }
+
     /// Call before entries up to `last` enter the log.
     pub(crate) fn note_append(&self, last: LogIndex) {
         self.state.lock().appended = Some(last);

@@ -9,15 +9,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_seams::Clock;
+use kelp_seams::{Clock, mutant};
 use kelp_state::{GroupId, NodeId};
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 
+use crate::applier::Applier;
 use crate::base::codec::Codec;
 use crate::base::type_config::{LogPayload, TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
+use crate::network::demand::Demands;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::clocks::ReplicatedClock;
@@ -37,7 +39,9 @@ pub(crate) struct Server {
     pub(crate) reads: Arc<ReadIndex>,
     pub(crate) time: Arc<ReplicatedClock>,
     pub(crate) backlog: Backlog,
-    pub(crate) conflicts: ConflictCheck,
+    pub(crate) conflicts: Arc<ConflictCheck>,
+    pub(crate) demands: Arc<Demands>,
+    pub(crate) applier: Applier,
     pub(crate) snapshots: Arc<Receiver>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) contact: Arc<LeaderContact>,
@@ -107,6 +111,9 @@ impl Server {
                 self.failover.hold.before(&request.vote, members);
             }
         }
+        if !request.entries.is_empty() && !mutant!("forget_waiters") {
+            self.reads.demand_notices_if(|| self.applier.has_waiters());
+        }
         let committed = request.leader_commit.map(index_of);
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
@@ -161,6 +168,9 @@ impl Server {
     }
 
     fn read_index(&self, from: NodeId, request: ReadIndexRequest) -> Answer {
+        if request.has_waiters {
+            self.demands.of(from).demand_notices();
+        }
         let reads = Arc::clone(&self.reads);
         async move { Ok(reads.answer_peer(from, request.vote).await.encode()) }.boxed()
     }

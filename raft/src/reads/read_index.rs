@@ -22,19 +22,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId, Term};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
 use crate::base::type_config::{LogId, Vote, node_of};
+use crate::log::conflict::ConflictCheck;
 use crate::log::leader_cache::{LeaderCache, LeaderState};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::reads::clocks::ReplicatedClock;
+use crate::reads::commits::{RepliedCommits, is_of_leader};
 use crate::reads::confirmation::{Answer, Tally, Verdict};
 use crate::reads::rounds::Rounds;
 use crate::reads::voters::Voters;
@@ -42,6 +47,9 @@ use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
 use crate::rpc::message::{self, RaftKind, ReadIndexReply, ReadIndexRequest, ReadPoint};
 use crate::snapshot::state_machine::OpenRaft;
+
+/// How often a follower with waiters renews its demand for commit notices.
+pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A position that included everything committed when its round began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +79,9 @@ pub(crate) struct ReadIndex {
     remote: Rounds<Waiter>,
     /// The newest position that was proved here, and when its round began.
     proved: Lock<Option<ConfirmedPoint>>,
+    commits: RepliedCommits,
+    /// When this node last asked a leader for commit notices.
+    demanded_notices: Lock<Option<Instant>>,
     /// Whether a round panicked.
     panicked: watch::Sender<bool>,
 }
@@ -83,22 +94,26 @@ enum Side {
 
 impl ReadIndex {
     pub(crate) fn new(
-        raft: OpenRaft,
-        links: Arc<Links>,
-        time: Arc<ReplicatedClock>,
+        raft: &OpenRaft,
+        links: &Arc<Links>,
+        time: &Arc<ReplicatedClock>,
+        conflicts: &Arc<ConflictCheck>,
         store: &LogStore,
     ) -> Self {
+        let leader_cache = Arc::clone(&store.leader_cache);
         Self {
-            raft,
-            voters: Voters::new(Arc::clone(&links)),
-            links,
-            time,
+            raft: raft.clone(),
+            voters: Voters::new(Arc::clone(links)),
+            links: Arc::clone(links),
+            time: Arc::clone(time),
             submitted_vote: Arc::clone(&store.submitted_vote),
             leader_cache: Arc::clone(&store.leader_cache),
             confirmed: Lock::default(),
             local: Rounds::new(),
             remote: Rounds::new(),
             proved: Lock::default(),
+            commits: RepliedCommits::new(raft.clone(), Arc::clone(conflicts), leader_cache),
+            demanded_notices: Lock::default(),
             panicked: watch::Sender::new(false),
         }
     }
@@ -139,6 +154,32 @@ impl ReadIndex {
         }
     }
 
+    /// Makes the leader announce its commits at once, if something here waits for them.
+    pub(crate) fn demand_notices_if(&self, has_waiters: impl FnOnce() -> bool) {
+        let demanded = *self.demanded_notices.lock();
+        if demanded.is_none_or(|demanded| demanded.elapsed() >= RENEWAL_INTERVAL)
+            && has_waiters()
+            && let Some(leader) = self.leader().filter(|leader| *leader != self.links.node)
+        {
+            *self.demanded_notices.lock() = Some(Instant::now());
+            let request = ReadIndexRequest {
+                vote: self.submitted_vote.get(),
+                has_waiters: true,
+            };
+            // Outside of the rounds, so that no read waits for the reply.
+            drop(self.send(leader, request));
+        }
+    }
+
+    /// Notes that a caller waits until the entry at `index` is applied. It needs a commit notice,
+    /// unless the reply of a round has brought that commit.
+    pub(crate) fn note_wait_for(&self, index: LogIndex) {
+        self.demand_notices_if(|| {
+            self.proved()
+                .is_none_or(|proved| proved.point.index < index)
+        });
+    }
+
     /// Answers the read index request of the node `from`, which has submitted `vote`.
     pub(crate) async fn answer_peer(
         self: &Arc<Self>,
@@ -146,10 +187,21 @@ impl ReadIndex {
         vote: Option<Vote>,
     ) -> ReadIndexReply {
         match self.point_for(from, vote).await {
-            Ok(point) => ReadIndexReply::Point(point),
+            Ok(point) => ReadIndexReply::Point(point, self.commit_for(vote, point)),
             Err(ReadError::NoLeader { leader }) => ReadIndexReply::NotLeader(leader),
             Err(_) => ReadIndexReply::NoQuorum,
         }
+    }
+
+    /// The last commit, if a follower with `vote` can pass it to its core. The `point` of a new
+    /// leader may be after it.
+    fn commit_for(&self, vote: Option<Vote>, point: ReadPoint) -> Option<LogId> {
+        let vote = vote?;
+        if mutant!("commit_read_point") {
+            return Some(LogId::new(vote.leader_id, point.index.get()));
+        }
+        let committed = self.leader_cache.committed();
+        committed.filter(|committed| is_of_leader(*committed, vote))
     }
 
     /// Needs no round if the two nodes are a majority. The vote counts only for the reads of `from`:
@@ -267,26 +319,45 @@ impl ReadIndex {
         if mutant!("follower_serves_stale") {
             return self.applied_point();
         }
-        let kind = RaftKind::ReadIndex;
         // Read after the round began, so that it confirms the leader for these reads.
         let vote = self.submitted_vote.get();
-        let request = message::encode_request(kind, self.links.group, &ReadIndexRequest { vote });
-        // The leader waits one election timeout for its quorum; allow as much for the network.
-        let deadline = self.links.timing.election_max.saturating_mul(2);
-        let call = self
-            .links
-            .call(leader, PeerClass::Control, kind, request, deadline);
-        let body = call.await.map_err(|error| match error {
-            CallError::Bus(BusError::Timeout) => ReadError::Timeout,
-            error => ReadError::Unreachable(error.to_string()),
-        })?;
+        let request = ReadIndexRequest {
+            vote,
+            has_waiters: false,
+        };
+        let body = self
+            .send(leader, request)
+            .await
+            .map_err(|error| match error {
+                CallError::Bus(BusError::Timeout) => ReadError::Timeout,
+                error => ReadError::Unreachable(error.to_string()),
+            })?;
         let reply = ReadIndexReply::decode(body)
             .map_err(|error| ReadError::Unreachable(error.to_string()))?;
         match reply {
-            ReadIndexReply::Point(point) => Ok(point),
+            ReadIndexReply::Point(point, committed) => {
+                if let Some((vote, committed)) = vote.zip(committed) {
+                    self.commits.pass_on(vote, committed);
+                }
+                Ok(point)
+            }
             ReadIndexReply::NotLeader(leader) => Err(ReadError::NoLeader { leader }),
             ReadIndexReply::NoQuorum => Err(ReadError::NoQuorum),
         }
+    }
+
+    /// Sends the request at once.
+    fn send(
+        &self,
+        leader: NodeId,
+        request: ReadIndexRequest,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        let kind = RaftKind::ReadIndex;
+        let request = message::encode_request(kind, self.links.group, &request);
+        // The leader waits one election timeout for its quorum; allow as much for the network.
+        let deadline = self.links.timing.election_max.saturating_mul(2);
+        self.links
+            .call(leader, PeerClass::Control, kind, request, deadline)
     }
 
     /// Adds the current time, which followers sync to. A leader may not know it until its first

@@ -85,7 +85,7 @@ impl Raft {
         let mut store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
         let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
         let changes = Changes::new(options.changes_bytes_max);
-        let conflicts = ConflictCheck::new(&log, Arc::clone(&store.submitted_vote))?;
+        let conflicts = Arc::new(ConflictCheck::new(&log, Arc::clone(&store.submitted_vote))?);
         // Before openraft starts, which takes its applied position from the state.
         let opened = recovery::open_state(&options, &parts, &store, &unflushed, changes.clone());
         let (applier, state, start) = opened.await?;
@@ -106,7 +106,9 @@ impl Raft {
             Arc::clone(&unflushed),
         );
         let ending = Arc::clone(&machine.ending);
-        let (raft, hold) = open_raft(&options, config, &links, &shipping, &store, machine).await?;
+        let network = Network::new(Arc::clone(&links), Arc::clone(&shipping), &store);
+        let demands = Arc::clone(&network.demands);
+        let (raft, hold) = open_raft(&options, config, network, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
             raft.clone(),
@@ -115,10 +117,8 @@ impl Raft {
             progress.clone(),
             state.clone(),
         ));
-        let reads = ReadIndex::new(raft.clone(), Arc::clone(&links), Arc::clone(&time), &store);
-        let reads = Arc::new(reads);
+        let reads = Arc::new(ReadIndex::new(&raft, &links, &time, &conflicts, &store));
         let contact = Arc::new(LeaderContact::default());
-        let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
         let server = Arc::new(Server {
             group: options.group,
             raft: raft.clone(),
@@ -130,7 +130,9 @@ impl Raft {
                 unapplied_max: fixed.unapplied_max,
             },
             conflicts,
-            snapshots: Arc::new(snapshots),
+            demands,
+            applier: applier.clone(),
+            snapshots: Arc::new(receiver(&options, &parts, &raft, &keyspace, &shipping)),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
@@ -250,12 +252,10 @@ fn receiver(
 async fn open_raft(
     options: &RaftOptions,
     mut config: Arc<openraft::Config>,
-    links: &Arc<Links>,
-    shipping: &Arc<Shipping>,
+    network: Network,
     store: &LogStore,
     machine: StateMachine,
 ) -> Result<(OpenRaft, Arc<ElectionHold>), StartError> {
-    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
     let node = raft_node(options.node);
     let held_for = store.awaited_leader.load(options.node).await?;
     Arc::make_mut(&mut config).enable_elect = held_for.is_none();

@@ -210,6 +210,11 @@ impl Changes {
         async move { waiter.changed().await }
     }
 
+    /// Whether a watch waits for a change.
+    pub fn has_waiters(&self) -> bool {
+        !self.lock().waiting.is_empty()
+    }
+
     /// Like [`Changes::wait`], and the waiter also tells how long the keys have stayed unchanged.
     pub fn waiter(&self, watched: &Watched, after: Revision) -> Waiter {
         let (waker, woken) = oneshot::channel();

@@ -98,6 +98,20 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "log order: a write that was refused is in the log",
     },
     Mutant {
+        name: "forget_waiters",
+        place: "raft/src/network/server.rs",
+        bug: "A follower does not tell the leader that it has watches. It learns late of commits.",
+        needs: Scenario("watched-follower"),
+        finder: "the scenario `watched-follower`",
+    },
+    Mutant {
+        name: "gather_without_timer",
+        place: "node/server/src/replica/proposer/gather.rs",
+        bug: "A batch waits for the clients of the last commit, also after one of them has left.",
+        needs: Scenario("writers-leave"),
+        finder: "the scenario `writers-leave`",
+    },
+    Mutant {
         name: "join_ridden_batch",
         place: "node/server/src/ports/connections/lane.rs",
         bug: "A write joins the sub-batch that an earlier read of its key waits for, so the read \

@@ -39,6 +39,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "log order of reads that may be stale, by the age that they allow",
     },
     Mutant {
+        name: "commit_read_point",
+        place: "raft/src/reads/read_index.rs",
+        bug: "The reply to a read names its position as committed. For a new leader that is its \
+              last entry, which no majority may have.",
+        needs: Scenario("read-before-first-commit"),
+        finder: "the scenario `read-before-first-commit`",
+    },
+    Mutant {
         name: "keep_leader_state",
         place: "raft/src/log/store.rs",
         bug: "A leader keeps its cached voters after a change of members. If it was the only \

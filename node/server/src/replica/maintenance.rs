@@ -11,7 +11,6 @@ use kelp_wire::RespVersion;
 
 use super::Replica;
 use super::proposer::outbox::WriteOutcome;
-use super::read_views::NO_CHANGE;
 
 /// Commit timeout of one command.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -30,9 +29,7 @@ pub(super) async fn read<T: Send + 'static>(
 /// Waits until the state has all earlier commands of this node and of former leaders, also those
 /// with an unknown outcome. It logs a command that changes nothing.
 pub(super) async fn catch_up(replica: &Replica) -> Option<()> {
-    let WriteOutcome::Done { index, .. } = replica.execute(&NO_CHANGE, DEADLINE).await else {
-        return None;
-    };
+    let index = replica.write_nothing(DEADLINE).await?;
     replica.raft.wait_applied(index, DEADLINE).await.ok()
 }
 

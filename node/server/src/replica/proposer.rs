@@ -264,7 +264,7 @@ impl Proposer {
         self.is_behind.load(Ordering::Relaxed)
     }
 
-    /// Piggybacks a read on unsent writes. Returns false if it needs a ReadIndex round instead.
+    /// Piggybacks a read on its connection's unsent writes. Returns false if it needs a ReadIndex round instead.
     pub(crate) fn piggyback(&self, order: &mut ConnectionOrder, ticket: Ticket) -> bool {
         self.lock().piggyback(order, ticket).is_ok()
     }
@@ -377,6 +377,10 @@ impl Proposer {
 }
 
 impl ApplyObserver for Proposer {
+    fn has_waiters(&self) -> bool {
+        self.lock().has_readers()
+    }
+
     fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]) {
         for sub_batch in own.iter().filter(|sub_batch| sub_batch.boot == self.boot) {
             // The packer reports the outcomes of its large entries: waking their many connections

@@ -28,7 +28,7 @@ const REFUSAL_TIME: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// A command that changes nothing, at any feature version.
-pub(super) const NO_CHANGE: Operation = Operation::RaiseFeatures { version: 1 };
+const NO_CHANGE: Operation = Operation::RaiseFeatures { version: 1 };
 
 /// What the reads that wait for the clock share.
 #[derive(Default)]
@@ -69,6 +69,14 @@ impl Replica {
         Err(StateError::Overdue)
     }
 
+    /// Logs a command that changes nothing. Returns its entry, if it is known to be executed in time.
+    pub async fn write_nothing(&self, deadline: Duration) -> Option<LogIndex> {
+        match self.execute(&NO_CHANGE, deadline).await {
+            WriteOutcome::Done { index, .. } => Some(index),
+            _ => None,
+        }
+    }
+
     async fn write_until(&self, time: StampMillis) {
         let lag = || {
             let clock = self.raft.last_applied_with_time().1.clock;
@@ -76,7 +84,7 @@ impl Replica {
         };
         let _turn = self.clock_wait.turn.lock().await;
         while !lag().is_zero() {
-            if let WriteOutcome::Done { index, .. } = self.execute(&NO_CHANGE, WAIT_MAX).await {
+            if let Some(index) = self.write_nothing(WAIT_MAX).await {
                 let _applied_or_late = self.raft.wait_applied(index, WAIT_MAX).await;
             }
             if !lag().is_zero() {

@@ -20,7 +20,7 @@ fn request(previous: u64, count: u64, committed: u64) -> Request {
 }
 
 /// Takes requests as `[millisecond, previous, count, committed]`, and returns the sent ones likewise.
-async fn sent(requests: &[[u64; 4]]) -> Vec<[u64; 4]> {
+async fn sent(demand: Arc<Demand>, requests: &[[u64; 4]]) -> Vec<[u64; 4]> {
     let start = Instant::now();
     let input = stream::iter(requests).then(|&[at, previous, count, committed]| async move {
         let due = start + Duration::from_millis(at);
@@ -37,60 +37,69 @@ async fn sent(requests: &[[u64; 4]]) -> Vec<[u64; 4]> {
             request.leader_commit.unwrap().index,
         ]
     };
-    let merged = MergedNotices::new(Box::pin(input));
+    let merged = MergedNotices::new(Box::pin(input), demand);
     merged.map(numbers).collect().await
 }
 
+/// Two writes without a pause, and one after a long pause.
+const BURST: [[u64; 4]; 6] = [
+    [0, 1, 1, 1],
+    [1, 2, 0, 2],
+    [2, 2, 1, 2],
+    [3, 3, 0, 3],
+    [50, 3, 1, 3],
+    [51, 4, 0, 4],
+];
+
 #[tokio::test(start_paused = true)]
-async fn no_notice_of_a_few_writes_in_a_row_is_held() {
-    let requests = [[0, 1, 1, 1], [0, 2, 0, 2], [0, 2, 1, 2], [0, 3, 0, 3]];
-    assert_eq!(sent(&requests).await, requests);
+async fn no_notice_of_writes_with_pauses_is_held() {
+    let write = |at: u64| [[10 * at, at, 1, at], [10 * at + 1, at + 1, 0, at + 1]];
+    let requests: Vec<_> = (1..=5).flat_map(write).collect();
+    assert_eq!(sent(Arc::default(), &requests).await, requests);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_entries_replace_the_notices_of_concurrent_writes() {
-    let requests = [[0, 2, 1, 1], [0, 3, 0, 2], [0, 3, 0, 3], [0, 3, 1, 3]];
-    assert_eq!(sent(&requests).await, [requests[0], requests[3]]);
+async fn the_next_entries_replace_the_notices_of_steady_writes() {
+    let write = |at: u64| [[2 * at, at, 1, at], [2 * at + 1, at + 1, 0, at + 1]];
+    let requests: Vec<_> = (1..=100).flat_map(write).collect();
+    let sent = sent(Arc::default(), &requests).await;
+    let notices: Vec<_> = sent.iter().filter(|request| request[2] == 0).collect();
+    assert_eq!(notices, [&requests[1], &requests[199]]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_held_notice_is_sent_after_a_millisecond_or_at_the_end() {
-    let requests = [[0, 2, 1, 1], [0, 3, 0, 2], [9, 3, 0, 3]];
-    let expected = [[0, 2, 1, 1], [1, 3, 0, 2], [9, 3, 0, 3]];
-    assert_eq!(sent(&requests).await, expected);
+async fn a_held_notice_is_sent_after_the_longest_hold_or_at_the_end() {
+    let mut expected = BURST;
+    expected[3][0] = 9;
+    assert_eq!(sent(Arc::default(), &BURST).await, expected);
+    assert_eq!(sent(Arc::default(), &BURST[..4]).await, BURST[..4]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_that_all_wait_for_the_notice_are_rarely_delayed() {
-    let round = |at: u64| [[at, at + 1, 1, at], [at, at + 2, 0, at + 2]];
-    let requests: Vec<_> = (0..320).flat_map(|number| round(10 * number)).collect();
-    let sent = sent(&requests).await;
-    assert_eq!(sent.len(), requests.len());
-    assert_eq!(sent.iter().filter(|[at, ..]| at % 10 != 0).count(), 13);
+async fn a_waiting_follower_gets_each_notice_at_once_until_it_stops_asking() {
+    let demand = Arc::new(Demand::default());
+    demand.demand_notices();
+    assert_eq!(sent(Arc::clone(&demand), &BURST).await, BURST);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_ne!(sent(demand, &BURST).await, BURST);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lone_client_saves_its_notices_only_while_it_writes_without_a_pause() {
-    for (pause, notice_count) in [(0, 8), (2, 100)] {
-        let write = |at: u64| [[pause * at, at, 1, at], [pause * at, at + 1, 0, at + 1]];
-        let requests: Vec<_> = (1..=100).flat_map(write).collect();
-        let sent = sent(&requests).await;
-        assert_eq!(sent.len(), 100 + notice_count);
-        assert!(sent.iter().all(|request| requests.contains(request)));
-        assert_eq!(sent.last(), requests.last());
-    }
+async fn a_demand_releases_the_held_notice() {
+    let demand = Arc::new(Demand::default());
+    let ask = async {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        demand.demand_notices();
+    };
+    let (sent, ()) = tokio::join!(sent(Arc::clone(&demand), &BURST), ask);
+    assert_eq!(sent[3], [5, 3, 0, 3]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lone_client_that_waits_for_each_notice_is_rarely_delayed() {
-    let (leader, mut input) = tokio::sync::mpsc::channel(2);
-    let mut merged = MergedNotices::new(stream::poll_fn(move |task| input.poll_recv(task)));
-    let start = Instant::now();
-    for last in 1..=2_000 {
-        for next in [request(last, 1, last), request(last + 1, 0, last + 1)] {
-            leader.send(next).await.unwrap();
-            merged.next().await.unwrap();
-        }
-    }
-    assert_eq!(start.elapsed(), 19 * HOLD_MAX);
+async fn a_waiting_follower_gets_one_notice_for_commits_in_quick_succession() {
+    let demand = Arc::new(Demand::default());
+    demand.demand_notices();
+    let requests = [[0, 1, 1, 1], [0, 2, 2, 2], [0, 4, 0, 3], [1, 4, 0, 4]];
+    let expected = [requests[0], requests[1], requests[3]];
+    assert_eq!(sent(demand, &requests).await, expected);
 }

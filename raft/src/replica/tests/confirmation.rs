@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use super::*;
 use crate::base::type_config::Vote;
+use crate::rpc::message::ReadIndexReply;
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
@@ -154,5 +155,38 @@ async fn the_leader_asks_one_voter_and_turns_to_the_other_if_that_is_silent() {
             raft.read_index(DEADLINE).await.unwrap();
         }
         assert_eq!(questions(), 10);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_on_a_follower_does_not_wait_for_a_notice() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let (_, follower) = cluster.leader_and_follower().await;
+    // Only appends with this entry arrive, so no heartbeat or notice can bring its commit.
+    cluster.network.lose(move |message| {
+        let has_entry = message.bytes.windows(6).any(|bytes| bytes == b"marked");
+        message.to == follower && message.is_request(RaftKind::Append) && !has_entry
+    });
+    cluster.put("key", "marked").await;
+    assert_eq!(read(&cluster, follower).await.unwrap(), "marked");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reply_to_a_read_names_only_a_commit_of_the_askers_leader() {
+    let cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let (leader, follower) = cluster.leader_and_follower().await;
+    let raft = cluster.raft(leader);
+    let (term, node) = (raft.status().term.get(), raft_node(leader));
+    for (vote, names_commit) in [
+        (Some(Vote::new_committed(term, node)), true),
+        (Some(Vote::new(term, node)), false),
+        (Some(Vote::new_committed(term - 1, node)), false),
+        (None, false),
+    ] {
+        let reply = raft.inner.reads.answer_peer(follower, vote).await;
+        let ReadIndexReply::Point(_, committed) = reply else {
+            panic!("{reply:?}");
+        };
+        assert_eq!(committed.is_some(), names_commit, "{vote:?}");
     }
 }

@@ -5,9 +5,9 @@
 use bytes::{BufMut, BytesMut};
 use kelp_state::{LogIndex, NodeId, StampMillis, Term};
 
-use super::VOTE_BYTES;
+use super::{LOG_ID_BYTES, VOTE_BYTES};
 use crate::base::codec::{Codec, CodecError, Reader};
-use crate::base::type_config::Vote;
+use crate::base::type_config::{LogId, Vote};
 
 const POINT: u8 = 0;
 const NOT_LEADER: u8 = 1;
@@ -30,31 +30,35 @@ pub struct ReadPoint {
 pub(crate) struct ReadIndexRequest {
     /// The sender's submitted vote, read after its reads began. Without it, the body is empty.
     pub(crate) vote: Option<Vote>,
+    /// Whether the sender needs commit notices at once. An empty request does, since its reply names no commit.
+    pub(crate) has_waiters: bool,
 }
 
 impl Codec for ReadIndexRequest {
     fn put(&self, out: &mut BytesMut) {
         if let Some(vote) = self.vote {
             vote.put(out);
+            out.put_u8(u8::from(self.has_waiters));
         }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, CodecError> {
         let vote = (reader.remaining() > 0).then(|| Vote::read(reader));
-        Ok(Self {
-            vote: vote.transpose()?,
-        })
+        let vote = vote.transpose()?;
+        let has_waiters = vote.is_none() || reader.flag("has waiters")?;
+        Ok(Self { vote, has_waiters })
     }
 
     fn capacity(&self) -> usize {
-        VOTE_BYTES
+        VOTE_BYTES + 1
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ReadIndexReply {
-    /// Reads that follow this position are linearizable.
-    Point(ReadPoint),
+    /// Reads that follow this position are linearizable. The id is the last committed entry, if the
+    /// request's vote is for the leader that wrote it.
+    Point(ReadPoint, Option<LogId>),
     /// The node does not lead; it may know who does.
     NotLeader(Option<NodeId>),
     /// The node leads, but no majority confirmed it in time.
@@ -64,11 +68,14 @@ pub(crate) enum ReadIndexReply {
 impl Codec for ReadIndexReply {
     fn put(&self, out: &mut BytesMut) {
         match self {
-            Self::Point(point) => {
+            Self::Point(point, committed) => {
                 out.put_u8(POINT);
                 out.put_u64(point.term.get());
                 out.put_u64(point.index.get());
                 out.put_u64(point.time.get());
+                if let Some(committed) = committed {
+                    committed.put(out);
+                }
             }
             Self::NotLeader(leader) => {
                 out.put_u8(NOT_LEADER);
@@ -83,11 +90,15 @@ impl Codec for ReadIndexReply {
 
     fn read(reader: &mut Reader) -> Result<Self, CodecError> {
         Ok(match reader.u8("read outcome")? {
-            POINT => Self::Point(ReadPoint {
-                term: Term::new(reader.u64("term")?),
-                index: LogIndex::new(reader.u64("log index")?),
-                time: StampMillis::new(reader.u64("replicated time")?),
-            }),
+            POINT => {
+                let point = ReadPoint {
+                    term: Term::new(reader.u64("term")?),
+                    index: LogIndex::new(reader.u64("log index")?),
+                    time: StampMillis::new(reader.u64("replicated time")?),
+                };
+                let committed = (reader.remaining() > 0).then(|| LogId::read(reader));
+                Self::Point(point, committed.transpose()?)
+            }
             NOT_LEADER => {
                 let is_present = reader.flag("leader present")?;
                 let leader = is_present.then(|| reader.u16("leader")).transpose()?;
@@ -99,7 +110,7 @@ impl Codec for ReadIndexReply {
     }
 
     fn capacity(&self) -> usize {
-        1 + 8 + 8 + 8
+        1 + 8 + 8 + 8 + LOG_ID_BYTES
     }
 }
 

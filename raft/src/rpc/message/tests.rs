@@ -88,7 +88,7 @@ fn messages_keep_their_bytes() {
     let reply = PeerReply {
         kind: RaftKind::ReadIndex as u8,
         wall: WallMillis::new(1_800_000_000_000),
-        body: ReadIndexReply::Point(point).encode(),
+        body: ReadIndexReply::Point(point, None).encode(),
     };
     golden::check("peer_read_reply.bin", &reply.encode());
     check_golden("peer_confirm.bin", RaftKind::Confirm, &confirm());
@@ -269,9 +269,11 @@ fn transfers_survive_the_wire() {
 #[test]
 fn a_request_for_a_read_index_may_lack_the_vote() {
     let vote = Some(Vote::new_committed(3, 2));
-    check_round_trip(&ReadIndexRequest { vote });
-    let empty = ReadIndexRequest::decode(Bytes::new());
-    assert_eq!(empty, Ok(ReadIndexRequest { vote: None }));
+    for has_waiters in [false, true] {
+        check_round_trip(&ReadIndexRequest { vote, has_waiters });
+    }
+    let empty = ReadIndexRequest::decode(Bytes::new()).unwrap();
+    assert_eq!((empty.vote, empty.has_waiters), (None, true));
 }
 
 #[test]
@@ -282,7 +284,8 @@ fn read_replies_survive_the_wire() {
         time: StampMillis::new(0),
     };
     for reply in [
-        ReadIndexReply::Point(point),
+        ReadIndexReply::Point(point, None),
+        ReadIndexReply::Point(point, Some(log_id(3, 2, 7))),
         ReadIndexReply::NotLeader(None),
         ReadIndexReply::NotLeader(Some(NodeId::new(3))),
         ReadIndexReply::NoQuorum,

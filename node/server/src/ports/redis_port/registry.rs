@@ -254,6 +254,12 @@ impl ChangeListener for Registry {
         self.waiting.wake_all();
         self.close_subscribers("a snapshot was installed");
     }
+
+    fn has_waiters(&self) -> bool {
+        self.waiting.has_any()
+            || lock(&self.subscriptions).counts() != [0; 3]
+            || lock(&self.tracking).has_clients()
+    }
 }
 
 /// Closes subscribed, tracking and blocked clients while this node has no leader, or its apply is

@@ -46,6 +46,10 @@ struct Tracked {
 }
 
 impl TrackingTable {
+    pub(super) fn has_clients(&self) -> bool {
+        !self.clients.is_empty()
+    }
+
     pub(super) fn enable(
         &mut self,
         client: &Arc<Client>,

@@ -21,7 +21,7 @@
 //! Commands that apply has deferred for lack of budget are sent again under new numbers
 //! ([`deferral`]).
 //!
-//! Reads may piggyback on an unsent sub-batch. They are served from the state right after it,
+//! A read may piggyback on its connection's unsent sub-batch. It is served from the state right after that,
 //! without a ReadIndex round. A connection can keep its requests together in one ([`group`]).
 //!
 //! The outbox has no clock, link or task; the sender drives it.
@@ -133,17 +133,15 @@ pub(crate) struct Outbox<W, R> {
     readers: BTreeMap<u64, Vec<R>>,
     /// The reads that get the state after the executed part of a deferred sub-batch.
     passed_readers: BTreeMap<u64, Vec<R>>,
-    /// The oldest unanswered sub-batch at the last deadline check.
-    oldest: Option<BatchNumber>,
-    /// Whether it was the same at the check before: replies are slow or missing.
-    is_slow: bool,
     /// Whether a sub-batch in `closed` is answered and still holds deferred writes or reads.
     has_deferred: bool,
     /// The highest entry that has executed a sub-batch.
     pub(super) answered_index: Option<LogIndex>,
     /// The most writes without an outcome at any reply, since the sender last took this number.
     pub(super) write_count_peak: usize,
-    /// Whether this node commits by itself. Its reads then need no round trip either.
+    /// The open sub-batch is not due before it has this many writes.
+    pub(super) awaited_count: usize,
+    /// Whether this node commits by itself.
     pub(super) is_sole_voter: bool,
     /// Whether a waiter keeps waiting when the deadline of its sent write has passed.
     pub(super) awaits_outcome: fn(&W) -> bool,
@@ -167,11 +165,10 @@ impl<W, R> Outbox<W, R> {
             bytes: 0,
             readers: BTreeMap::new(),
             passed_readers: BTreeMap::new(),
-            oldest: None,
-            is_slow: false,
             has_deferred: false,
             answered_index: None,
             write_count_peak: 0,
+            awaited_count: 0,
             is_sole_voter: false,
             awaits_outcome: |_| false,
             is_passed_by: |_, _| false,
@@ -228,22 +225,15 @@ impl<W, R> Outbox<W, R> {
             && expected.is_none_or(|expected| deadline >= expected)
     }
 
-    /// Piggybacks a read on the open sub-batch, or else on the connection's last write if that is
-    /// unsent. While many sub-batches are in flight or replies are slow, only the connection's own
-    /// writes are used: a leader with a stalled disk can still serve ReadIndex.
+    /// Piggybacks a read on the connection's last write, if that is unsent. On the writes of other
+    /// connections it would wait for a sync, which takes longer than a ReadIndex round.
     ///
     /// # Errors
-    /// Returns the read if there is neither; it then needs a ReadIndex round.
+    /// Returns the read if there is no such write; it then needs a ReadIndex round.
     pub(crate) fn piggyback(&mut self, order: &mut ConnectionOrder, reader: R) -> Result<(), R> {
         order.catch_up(self.epoch);
-        // A write after a piggybacked read may close the sub-batch early. Unusually many in flight
-        // indicate this, and more piggybacking would make them ever smaller.
-        let is_usual = self.closed.len() <= self.limits.sent_before_collecting;
-        let collecting =
-            is_usual && !self.is_slow && !self.is_sole_voter && !self.open.pending.is_empty();
-        let collecting = collecting.then(|| BatchNumber::new(self.next_batch));
         let own = order.last_write.max(order.last_piggyback);
-        let Some(batch) = collecting.or(own.filter(|batch| self.is_unsent(*batch))) else {
+        let Some(batch) = own.filter(|batch| self.is_unsent(*batch)) else {
             return Err(reader);
         };
         self.readers.entry(batch.get()).or_default().push(reader);
@@ -307,9 +297,6 @@ impl<W, R> Outbox<W, R> {
     pub(crate) fn expire(&mut self, now: Monotonic) -> Outcomes<W> {
         self.assert_invariants();
         self.window.tick(now);
-        let oldest = self.closed.front().map(|closed| closed.sub_batch.id.batch);
-        self.is_slow = oldest.is_some() && oldest == self.oldest;
-        self.oldest = oldest;
         let mut outcomes = Vec::new();
         let is_late = |first: Option<Monotonic>, at| first.is_some_and(|first| first <= at);
         let first_late = self
@@ -392,8 +379,12 @@ impl<W, R> Outbox<W, R> {
 
     /// True if no command and no piggybacked read is waiting.
     pub(crate) fn is_empty(&self) -> bool {
-        let has_readers = !(self.readers.is_empty() && self.passed_readers.is_empty());
-        self.closed.is_empty() && self.open.pending.is_empty() && !has_readers
+        self.closed.is_empty() && self.open.pending.is_empty() && !self.has_readers()
+    }
+
+    /// Whether a piggybacked read is waiting.
+    pub(super) fn has_readers(&self) -> bool {
+        !(self.readers.is_empty() && self.passed_readers.is_empty())
     }
 
     /// It visits every sub-batch, so it runs with the deadline check and not with each write.

@@ -1,13 +1,15 @@
 //! The leader's side of the write path: packs queued sub-batches into log entries.
 //!
 //! Every write, also the leader's own, arrives as a sub-batch. The packer proposes as soon as it
-//! has as many commands queued as in flight. There is no timer or fixed size: a single write does
-//! not wait, and under load large entries amortize the cost of Raft (docs/adr/0004). On a
-//! follower Raft refuses the proposal and the packer returns that error.
+//! has as many commands queued as in flight. A single write does not wait, and under load large
+//! entries amortize the cost of Raft (docs/adr/0004). A small entry also waits for the nodes whose
+//! clients are in step ([`NodeGathers`]). On a follower Raft refuses the proposal and the packer returns that error.
 //!
 //! The [`Queue`] stays small: congestion windows limit the senders, and duplicates are dropped.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use kelp_storage::Database;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::gather::NodeGathers;
 use super::pace::Pace;
 use super::queue::{Contents, Packed, Queue, Submission};
 use crate::replica::proposer::metrics::OutboxMetrics;
@@ -108,12 +111,13 @@ async fn run(
     // Each node holds several copies of an entry until it is applied, so large ones go one by one.
     let mut has_large_in_flight = false;
     let mut pace = Pace::new(Instant::now());
-    let mut queue = Queue::default();
+    let (mut queue, mut gathers) = (Queue::default(), NodeGathers::default());
+    let mut wait = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
         while queue.len() < QUEUE_SUB_BATCHES_MAX
             && let Ok(next) = incoming.try_recv()
         {
-            queue.push(next);
+            enqueue(&mut queue, &mut gathers, next);
         }
         let is_due = !queue.is_empty()
             && in_flight.len() < in_flight_max.get()
@@ -125,20 +129,27 @@ async fn run(
         // Refusing single sub-batches would only cause gaps. In a write stall the queue fills, then
         // the nodes' windows, and the nodes refuse new writes.
         let is_behind = is_due && (pace.is_paused(Instant::now()) || !database.admission_open());
-        if !is_due || is_behind {
+        let wait_end = (is_due && !is_behind).then(|| gathers.waits_until(&queue));
+        let wait_end = wait_end.flatten();
+        if let Some(end) = wait_end.filter(|end| *end != wait.deadline()) {
+            wait.as_mut().reset(end);
+        }
+        if !is_due || is_behind || wait_end.is_some() {
             let has_capacity = queue.len() < QUEUE_SUB_BATCHES_MAX;
             tokio::select! {
                 Some((contents, outcome)) = in_flight.next() => {
                     let contents: Contents = contents;
                     in_flight_commands -= contents.command_count;
                     has_large_in_flight &= !contents.is_large;
+                    note_replies(&queue, &mut gathers, &contents);
                     queue.settle(contents, outcome);
                 }
                 next = incoming.recv(), if has_capacity => match next {
-                    Some(next) => queue.push(next),
+                    Some(next) => enqueue(&mut queue, &mut gathers, next),
                     None => break,
                 },
                 () = tokio::time::sleep(ADMISSION_PAUSE), if is_behind => {}
+                () = &mut wait, if wait_end.is_some() => {}
             }
             continue;
         }
@@ -155,6 +166,24 @@ async fn run(
     }
     while let Some((contents, outcome)) = in_flight.next().await {
         queue.settle(contents, outcome);
+    }
+}
+
+fn enqueue(queue: &mut Queue, gathers: &mut NodeGathers, next: Submission) {
+    let gather = gathers.of(next.sub_batch.id.node);
+    gather.note_batch(Instant::now());
+    queue.push(next);
+}
+
+/// Call it before the entry is settled. Each of its nodes counts one reply.
+fn note_replies(queue: &Queue, gathers: &mut NodeGathers, contents: &Contents) {
+    let ids = contents
+        .sub_batches
+        .iter()
+        .map(|copy| (copy.id.node, copy.id));
+    for (node, id) in ids.collect::<BTreeMap<_, _>>() {
+        let outstanding = queue.outstanding_with(id);
+        gathers.of(node).note_reply(outstanding, Instant::now());
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 
 use kelp_raft::SendPermit;
 use kelp_state::{
-    BatchNumber, Boot, COMMAND_BYTES_MAX, EntryBuilder, EntryOutcome, SubBatch, SubBatchId,
+    BatchNumber, Boot, COMMAND_BYTES_MAX, EntryBuilder, EntryOutcome, NodeId, SubBatch, SubBatchId,
 };
 use tokio::sync::oneshot;
 
@@ -53,6 +53,7 @@ struct Waiting {
 struct Awaited {
     /// The permit of the copy that is queued or in the log.
     permit: SendPermit,
+    command_count: u32,
     answer: oneshot::Sender<SubmitResult>,
 }
 
@@ -81,6 +82,28 @@ impl Queue {
     /// Commands that wait.
     pub(super) fn command_count(&self) -> u64 {
         self.command_count
+    }
+
+    /// The node of each sub-batch that waits.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.waiting.iter().map(|waiting| waiting.sub_batch.id.node)
+    }
+
+    /// Whether a sub-batch of `node` waits.
+    pub(super) fn has_queued(&self, node: NodeId) -> bool {
+        self.nodes().any(|queued| queued == node)
+    }
+
+    /// The commands without an outcome, of the process that has sent `id`.
+    pub(super) fn outstanding_with(&self, id: SubBatchId) -> usize {
+        let at = |batch| SubBatchId {
+            batch: BatchNumber::new(batch),
+            ..id
+        };
+        let awaited = self.awaited.range(at(0)..=at(u64::MAX));
+        awaited
+            .map(|(_, awaited)| awaited.command_count as usize)
+            .sum()
     }
 
     /// Whether the next entry will be large.
@@ -115,6 +138,7 @@ impl Queue {
         self.command_count += u64::from(sub_batch.command_count);
         let awaited = Awaited {
             permit: permit.clone(),
+            command_count: sub_batch.command_count,
             answer,
         };
         if let Some(earlier) = self.awaited.insert(id, awaited) {

@@ -18,8 +18,9 @@ use futures_util::stream::FuturesUnordered;
 use kelp_raft::{BusError, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId};
+use tokio::time::Instant;
 
-use super::gather::Gather;
+use super::gather::{Gather, Yields, wait_end};
 use super::holds::Pacer;
 use super::outbox::{Attempt, AttemptFailure, WriteRefusal};
 use super::packer::{SubmitError, SubmitResult};
@@ -51,6 +52,9 @@ struct Sender {
     route: Option<LeaderLocation>,
     retry_at: Option<Monotonic>,
     gather: Gather,
+    /// Until when the open sub-batch waits for more writes.
+    wait_end: Option<Instant>,
+    yields: Yields,
     /// The ticks in a row that have found nothing to wait for.
     quiet_ticks: u32,
     pacer: Pacer,
@@ -68,15 +72,21 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
         route,
         retry_at: None,
         gather: Gather::default(),
+        wait_end: None,
+        yields: Yields::default(),
         quiet_ticks: 0,
         in_flight: FuturesUnordered::new(),
     };
     let mut leader_changes = sender.replica.leadership.changes();
     let ticks = sender.replica.raft.ticks();
     let mut tick = pin!(tokio::time::sleep(Duration::ZERO));
+    let mut wait = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
-        while sender.awaits_writes() {
+        while sender.gather_writes() {
             tokio::task::yield_now().await;
+        }
+        if let Some(end) = sender.wait_end.filter(|end| *end != wait.deadline()) {
+            wait.as_mut().reset(end);
         }
         let awaited = sender.requeue_deferred();
         sender.submit_waiting();
@@ -86,6 +96,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
                 sender.take_result(&attempt, result);
             }
             () = sender.replica.proposer.woken() => {}
+            () = &mut wait, if sender.wait_end.is_some() => {}
             () = sender.pacer.changed(&sender.replica), if sender.pacer.is_paced() => {}
             () = applied(&sender.replica, awaited), if awaited.is_some() => {}
             Ok(()) = leader_changes.changed() => sender.follow_route(),
@@ -138,15 +149,27 @@ impl Sender {
         None
     }
 
-    fn awaits_writes(&mut self) -> bool {
-        let mut outbox = self.replica.proposer.lock();
-        self.gather
-            .expect(std::mem::take(&mut outbox.write_count_peak));
-        if !outbox.is_due() {
-            return false;
+    /// Decides how many writes the open sub-batch waits for. Returns whether to yield and ask again.
+    fn gather_writes(&mut self) -> bool {
+        let (mut outbox, now) = (self.replica.proposer.lock(), Instant::now());
+        let peak = std::mem::take(&mut outbox.write_count_peak);
+        self.yields.expect(peak);
+        if peak > 0 && !outbox.is_sole_voter {
+            self.gather.note_reply(peak, now);
         }
         let (open, all) = outbox.write_counts();
-        self.gather.should_yield(open, all, outbox.is_sole_voter)
+        if self.wait_end.is_some_and(|end| end <= now) && open < self.gather.awaited_count() {
+            self.gather.note_timeout();
+        }
+        // An empty sub-batch does not wait, so that its first write wakes the sender.
+        let waits = (1..self.gather.awaited_count()).contains(&open);
+        outbox.awaited_count = if waits {
+            self.gather.awaited_count()
+        } else {
+            0
+        };
+        self.wait_end = waits.then(|| self.wait_end.unwrap_or_else(|| wait_end(now)));
+        outbox.is_due() && self.yields.should_yield(open, all, outbox.is_sole_voter)
     }
 
     fn submit_waiting(&mut self) {
@@ -157,6 +180,7 @@ impl Sender {
             let Some(attempt) = self.replica.proposer.next_to_send() else {
                 return;
             };
+            self.gather.note_batch(Instant::now());
             let submit = self.submit(route, attempt);
             self.in_flight.push(submit);
         }
@@ -233,7 +257,11 @@ impl Sender {
 
     fn follow_route(&mut self) {
         self.replica.leadership.refresh();
-        self.replica.proposer.lock().is_sole_voter = self.replica.leadership.is_sole_voter();
+        let is_sole_voter = self.replica.leadership.is_sole_voter();
+        self.replica.proposer.lock().is_sole_voter = is_sole_voter;
+        if is_sole_voter {
+            self.gather = Gather::default();
+        }
         let route = route_behind(&self.gate, &self.replica);
         if route != self.route {
             tracing::debug!(?route, "writes take another route");

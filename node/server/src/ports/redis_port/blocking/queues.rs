@@ -214,7 +214,7 @@ impl WaitQueues {
     }
 
     #[inline]
-    pub(super) fn has_any(&self) -> bool {
+    pub(crate) fn has_any(&self) -> bool {
         self.has_any.load(Ordering::Relaxed)
     }
 

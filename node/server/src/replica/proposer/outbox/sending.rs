@@ -42,7 +42,9 @@ impl<W, R> Outbox<W, R> {
     fn is_open_due(&self) -> bool {
         let is_worth_an_entry =
             !self.is_sole_voter || self.open.pending.len() >= EFFICIENT_WRITE_COUNT;
-        self.sent == 0 || (self.sent < self.limits.sent_before_collecting && is_worth_an_entry)
+        let has_capacity =
+            self.sent == 0 || (self.sent < self.limits.sent_before_collecting && is_worth_an_entry);
+        has_capacity && self.open.pending.len() >= self.awaited_count
     }
 
     /// Whether the last attempt is a resend without an answer. New sub-batches wait for that answer.

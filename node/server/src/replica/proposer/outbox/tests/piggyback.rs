@@ -36,7 +36,7 @@ fn without_a_leader_the_writes_that_wait_for_one_stay() {
 }
 
 #[test]
-fn a_read_piggybacks_on_unsent_writes() {
+fn a_read_piggybacks_on_the_unsent_writes_of_its_connection() {
     let mut outbox = outbox();
     let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
     assert_eq!(
@@ -44,7 +44,7 @@ fn a_read_piggybacks_on_unsent_writes() {
         Err("before any write")
     );
     push_on(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut unrelated, "r0").unwrap();
+    assert_eq!(outbox.piggyback(&mut unrelated, "r0"), Err("r0"));
     outbox.piggyback(&mut order, "r1").unwrap();
     push_on(&mut outbox, &mut order, "w2");
 
@@ -56,49 +56,24 @@ fn a_read_piggybacks_on_unsent_writes() {
         Err("r2"),
         "w2 is in flight"
     );
-    assert_eq!(outbox.applied(first.sub_batch.id.batch), ["r0", "r1"]);
+    assert_eq!(outbox.applied(first.sub_batch.id.batch), ["r1"]);
     assert_eq!(outbox.applied(second.sub_batch.id.batch), [] as [&str; 0]);
 }
 
 #[test]
-fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
+fn the_open_sub_batch_waits_for_the_awaited_writes_and_a_resend_does_not() {
     let mut outbox = outbox();
-    let mut cuts = 0;
-    push(&mut outbox, "w");
-    loop {
-        let mut order = ConnectionOrder::default();
-        if outbox.piggyback(&mut order, "r").is_err() {
-            break;
-        }
-        push_on(&mut outbox, &mut order, "behind r");
-        cuts += 1;
-    }
-    assert_eq!(cuts, OutboxLimits::default().sent_before_collecting + 1);
-    let mut order = ConnectionOrder::default();
-    push_on(&mut outbox, &mut order, "own");
-    outbox.piggyback(&mut order, "r").unwrap();
-}
-
-#[test]
-fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
-    let mut outbox = outbox();
-    let piggybacks = |outbox: &mut TestOutbox| {
-        let mut unrelated = ConnectionOrder::default();
-        outbox.piggyback(&mut unrelated, "r").is_ok()
-    };
-    let attempt = submit(&mut outbox, "w1");
+    let lost = submit(&mut outbox, "w1");
+    outbox.awaited_count = 2;
     push(&mut outbox, "w2");
-    outbox.expire(at(20));
-    assert!(piggybacks(&mut outbox));
-    outbox.expire(at(40));
-    assert!(
-        !piggybacks(&mut outbox),
-        "w1 has had no answer for a whole interval"
-    );
-
-    answer(&mut outbox, &attempt, 1, 1);
-    outbox.expire(at(60));
-    assert!(piggybacks(&mut outbox));
+    assert!(!outbox.is_due());
+    outbox.attempt_failed(&lost, AttemptFailure::Unknown);
+    let resent = outbox.next_to_send().expect("it is closed");
+    answer(&mut outbox, &resent, 1, 1);
+    assert!(outbox.next_to_send().is_none());
+    push(&mut outbox, "w3");
+    let gathered = outbox.next_to_send().expect("it is complete");
+    assert_eq!(&gathered.sub_batch.commands[..], b"w2w3");
 }
 
 #[test]

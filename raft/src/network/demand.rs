@@ -1,0 +1,51 @@
+//! What the clients of each follower need from its leader without delay.
+//!
+//! A follower shows that by asking for a read index (docs/adr/0110). A lost or late request only
+//! delays a message for its longest hold.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use futures_util::task::AtomicWaker;
+use kelp_state::NodeId;
+use tokio::time::Instant;
+
+use crate::base::lock::Lock;
+use crate::reads::read_index::RENEWAL_INTERVAL;
+
+/// How long a demand lasts.
+const DEMAND_TIME: Duration = RENEWAL_INTERVAL.saturating_mul(2);
+
+/// The demand of each follower that this node has led.
+#[derive(Default)]
+pub(crate) struct Demands(Lock<BTreeMap<NodeId, Arc<Demand>>>);
+
+impl Demands {
+    pub(crate) fn of(&self, follower: NodeId) -> Arc<Demand> {
+        Arc::clone(self.0.lock().entry(follower).or_default())
+    }
+}
+
+/// The demand of one follower.
+#[derive(Default)]
+pub(crate) struct Demand {
+    notices_until: Lock<Option<Instant>>,
+    /// Wakes the stream that holds a request back.
+    holder: AtomicWaker,
+}
+
+impl Demand {
+    /// Releases the held notice, and lets the following ones pass for a while.
+    pub(crate) fn demand_notices(&self) {
+        *self.notices_until.lock() = Some(Instant::now() + DEMAND_TIME);
+        self.holder.wake();
+    }
+
+    /// Whether notices must pass at once. If not, `waker` is woken when that changes.
+    pub(super) fn needs_notices(&self, now: Instant, waker: &Waker) -> bool {
+        self.holder.register(waker);
+        self.notices_until.lock().is_some_and(|until| now < until)
+    }
+}
