@@ -13,6 +13,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;
 mod pipeline;
 pub(crate) mod server;
+mod thrift;
 mod window;
 
 use std::future::Future;
@@ -229,6 +230,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // The next leader must have all entries.
+        self.demand.demand_entries();
         self.control(RaftKind::Transfer, RPCTypes::TransferLeader, request)
             .await
     }

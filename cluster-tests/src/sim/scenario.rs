@@ -111,6 +111,7 @@ pub(crate) fn all() -> &'static [Scenario] {
         holds::HELD_WRITES,
         gathering::WRITERS_LEAVE,
         gathering::WATCHED_FOLLOWER,
+        gathering::SPARE_FOLLOWER,
     ]
 }
 

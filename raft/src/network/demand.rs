@@ -1,7 +1,7 @@
 //! What the clients of each follower need from its leader without delay.
 //!
-//! A follower shows that by asking for a read index (docs/adr/0110). A lost or late request only
-//! delays a message for its longest hold.
+//! A follower that asks for a read index needs each entry at once. If the request has waiters, it also
+//! needs each commit notice. A lost or late request only delays a message by some milliseconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,16 +31,32 @@ impl Demands {
 /// The demand of one follower.
 #[derive(Default)]
 pub(crate) struct Demand {
+    entries_until: Lock<Option<Instant>>,
     notices_until: Lock<Option<Instant>>,
     /// Wakes the stream that holds a request back.
     holder: AtomicWaker,
 }
 
 impl Demand {
+    /// Releases withheld entries, and lets the following ones pass for a while.
+    pub(crate) fn demand_entries(&self) {
+        let now = Instant::now();
+        let until = self.entries_until.lock().replace(now + DEMAND_TIME);
+        if until.is_none_or(|until| until <= now) {
+            self.holder.wake();
+        }
+    }
+
     /// Releases the held notice, and lets the following ones pass for a while.
     pub(crate) fn demand_notices(&self) {
         *self.notices_until.lock() = Some(Instant::now() + DEMAND_TIME);
         self.holder.wake();
+    }
+
+    /// Whether entries must pass at once. If not, `waker` is woken when that changes.
+    pub(super) fn needs_entries(&self, now: Instant, waker: &Waker) -> bool {
+        self.holder.register(waker);
+        self.entries_until.lock().is_some_and(|until| now < until)
     }
 
     /// Whether notices must pass at once. If not, `waker` is woken when that changes.

@@ -26,6 +26,7 @@ use openraft::errors::{NetworkError, RPCError};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
+use super::thrift::Thrift;
 use super::{Appended, Client, Window, appended, last_of};
 use crate::base::type_config::{LogId, TypeConfig};
 use crate::rpc::bus::{BusError, PeerClass};
@@ -55,6 +56,7 @@ pub(super) struct Pipeline<'a, S> {
     in_flight_bytes: usize,
     /// The first entry that the follower lacks; none before the first request.
     next: Option<LogIndex>,
+    thrift: Thrift,
 }
 
 impl<'a, S> Pipeline<'a, S>
@@ -70,16 +72,18 @@ where
             in_flight: FuturesOrdered::new(),
             in_flight_bytes: 0,
             next: None,
+            thrift: Thrift::default(),
         }
     }
 
-    /// Sends available requests until the window is full.
+    /// Sends available requests until the window is full, or a spare follower pauses.
     fn fill(&mut self, context: &mut Context<'_>) {
         while !self.input_ended
             && self
                 .client
                 .window
                 .has_capacity(self.in_flight.len(), self.in_flight_bytes)
+            && !self.thrift.is_paused(&self.client.demand, context)
         {
             match self.input.poll_next_unpin(context) {
                 Poll::Ready(Some(request)) => self.send(&request),
@@ -106,6 +110,9 @@ where
             deadline = self.client.window.deadline(deadline);
         }
         let begun = Instant::now();
+        if !request.entries.is_empty() && last >= request.leader_commit {
+            self.thrift.note_sent(begun);
+        }
         let call = links.call(target, class, RaftKind::Append, encoded, deadline);
         let sent = call.map(move |reply| Sent {
             previous,
@@ -123,11 +130,15 @@ where
     fn receive(&mut self, sent: Sent) -> Appended {
         self.in_flight_bytes -= sent.bytes;
         self.update_window(&sent);
-        let last = sent.last;
+        let (previous, last) = (sent.previous, sent.last);
         let result = self.interpret(sent);
         match result {
             Ok(Ok(matching)) => {
                 self.acknowledged(matching);
+                if matching != previous {
+                    let committed = self.client.leader_cache.committed();
+                    self.thrift.note_acknowledged(matching <= committed);
+                }
                 self.ended = matching != last;
             }
             _ => self.ended = true,

@@ -168,8 +168,10 @@ impl Server {
     }
 
     fn read_index(&self, from: NodeId, request: ReadIndexRequest) -> Answer {
+        let demand = self.demands.of(from);
+        demand.demand_entries();
         if request.has_waiters {
-            self.demands.of(from).demand_notices();
+            demand.demand_notices();
         }
         let reads = Arc::clone(&self.reads);
         async move { Ok(reads.answer_peer(from, request.vote).await.encode()) }.boxed()

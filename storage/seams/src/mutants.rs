@@ -63,6 +63,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "lose_dedupe_in_snapshot",
     "lying_peer",
     "moved_before_duplicates",
+    "never_hedge",
     "no_evidence_is_past",
     "only_small_node_ids",
     "overwrite_newest_slot",

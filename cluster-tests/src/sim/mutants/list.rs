@@ -112,6 +112,13 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "the scenario `writers-leave`",
     },
     Mutant {
+        name: "never_hedge",
+        place: "raft/src/network/thrift.rs",
+        bug: "A follower that commits did not need gets no more entries, also when the other stalls.",
+        needs: Scenario("spare-follower"),
+        finder: "the scenario `spare-follower`",
+    },
+    Mutant {
         name: "join_ridden_batch",
         place: "node/server/src/ports/connections/lane.rs",
         bug: "A write joins the sub-batch that an earlier read of its key waits for, so the read \

@@ -27,6 +27,14 @@ pub(super) const WATCHED_FOLLOWER: Scenario = Scenario {
     script: watched_follower,
 };
 
+/// Each follower's disk stalls in turn, so that writes depend on the other.
+pub(super) const SPARE_FOLLOWER: Scenario = Scenario {
+    name: "spare-follower",
+    about: "a follower that commits did not need must take over when the other stalls",
+    prepare: three_quick_nodes,
+    script: spare_follower,
+};
+
 /// Far more than a write takes, and less than the pauses between the nodes' own writes.
 const WRITE_TIME_MAX: Duration = Duration::from_millis(500);
 
@@ -90,6 +98,22 @@ fn watched_follower(world: &mut World) -> Result<(), Failure> {
     }
     heal_clients(world, &nodes);
     staged(watch.take().is_none(), "a watch that lasts")
+}
+
+fn spare_follower(world: &mut World) -> Result<(), Failure> {
+    let leading = leader(world)?;
+    let nodes = world.cluster.ids();
+    cut_clients(world, &nodes);
+    world.pass(Duration::from_secs(1))?;
+    for follower in world.cluster.others(leading).repeat(2) {
+        // After its stall, a follower acknowledges late and is spare.
+        last_write(world, &write(world, leading, 20))?;
+        world.cluster.disk(follower).set_stalled(true);
+        last_write(world, &write(world, leading, 20))?;
+        world.cluster.disk(follower).set_stalled(false);
+    }
+    heal_clients(world, &nodes);
+    Ok(())
 }
 
 /// Starts `count` writes at `node`, each after the reply to the last. Answers with the entry of the
