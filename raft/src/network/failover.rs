@@ -14,15 +14,16 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic};
 use kelp_state::NodeId;
+use kelp_storage::raft::Log;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::election_hold::ElectionHold;
 use crate::base::lock::Lock;
-use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
+use crate::base::type_config::{LogId, TypeConfig, Vote, log_id_of, node_of, raft_node};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::network::leader_contact::LeaderContact;
@@ -45,6 +46,9 @@ pub(crate) struct Failover {
     clock: Arc<dyn Clock>,
     /// The vote whose lease was ended last, and when.
     ended_lease: Lock<Option<(Vote, Monotonic)>>,
+    log: Log,
+    /// When a node with a shorter log last asked for a pre-vote.
+    outdated_candidate: watch::Sender<Option<Monotonic>>,
 }
 
 impl Failover {
@@ -64,7 +68,17 @@ impl Failover {
             submitted_vote: Arc::clone(&store.submitted_vote),
             clock: Arc::clone(clock),
             ended_lease: Lock::default(),
+            log: store.log.clone(),
+            outdated_candidate: watch::Sender::new(None),
         })
+    }
+
+    /// Notes a request for a pre-vote from a node whose log ends with `last`.
+    pub(crate) fn note_candidate(&self, last: Option<LogId>) {
+        if last < self.log.last().map(log_id_of) {
+            let now = self.clock.monotonic();
+            self.outdated_candidate.send_replace(Some(now));
+        }
     }
 
     /// The leader's vote, if pre-votes must be refused although its lease was ended: the leader was
@@ -123,7 +137,7 @@ impl Failover {
                 () = self.silence(leader) => {}
             }
             lost_at = Some(self.clock.monotonic());
-            sleep(turn).await;
+            self.wait_for_turn(turn).await;
             for _ in 0..PRE_VOTES_MAX {
                 // Do not disturb a candidate that has this node's vote.
                 if self.submitted_vote.get() == Some(vote) && !self.hold.is_on() {
@@ -132,6 +146,19 @@ impl Failover {
                 sleep(heartbeat).await;
             }
         }
+    }
+
+    /// The turn comes one step sooner after that of a node which lacks entries, as a spare follower does.
+    async fn wait_for_turn(&self, turn: Duration) {
+        let heartbeat = self.links.timing.heartbeat;
+        let mut outdated = self.outdated_candidate.subscribe();
+        let sooner = async {
+            sleep(turn.saturating_sub(heartbeat / TURNS_PER_HEARTBEAT)).await;
+            let is_recent =
+                |at: &Option<Monotonic>| at.is_some_and(|at| self.since(at) < heartbeat);
+            outdated.wait_for(is_recent).await.is_ok()
+        };
+        let _sooner_or_on_time = timeout(turn, sooner).await;
     }
 
     /// Resolves when the other followers' leases have ended too, if the leader is silent to all.

@@ -142,6 +142,9 @@ impl Server {
     fn vote(&self, from: NodeId, kind: RaftKind, body: Bytes) -> Result<Answer, HandleError> {
         let request = decode::<Candidacy>(body)?.request(self.submitted_vote.get());
         check_sender(from, &request.vote)?;
+        if matches!(kind, RaftKind::PreVote) {
+            self.failover.note_candidate(request.last_log_id);
+        }
         let raft = self.raft.clone();
         let revived = self.failover.revived_leader();
         let answer = async move {

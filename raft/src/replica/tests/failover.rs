@@ -34,6 +34,20 @@ async fn a_leader_whose_process_ended_is_replaced_before_any_election_timeout() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_does_not_wait_out_the_turn_of_one_that_lacks_entries() {
+    let (mut cluster, leader, followers) = start(3).await;
+    cluster.network.isolate(&followers[1..]);
+    cluster.put("key", "newer").await;
+    cluster.crash(leader);
+    cluster.network.heal();
+    for follower in &followers {
+        cluster.network.report_end(*follower, leader);
+    }
+    sleep(Timing::default().heartbeat / 5).await;
+    assert_eq!(cluster.status(followers[0]).role, Role::Leader);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_leader_is_replaced_after_the_lease_and_before_the_timer_of_openraft() {
     let (mut cluster, leader, _) = start(3).await;
     cluster.crash(leader);
