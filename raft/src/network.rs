@@ -14,6 +14,7 @@ pub(crate) mod leader_contact;
 mod pipeline;
 pub(crate) mod server;
 mod thrift;
+mod timer;
 mod window;
 
 use std::future::Future;

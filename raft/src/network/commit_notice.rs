@@ -13,11 +13,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures_util::{FutureExt, Stream, StreamExt};
+use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Instant;
 
 use super::demand::Demand;
+use super::timer::Timer;
 use crate::base::type_config::{LogId, TypeConfig};
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -38,7 +39,7 @@ pub(super) struct MergedNotices<S> {
     held: Option<Request>,
     /// The highest commit index that was sent, and when; no time for the first request.
     sent: Option<(Option<LogId>, Option<Instant>)>,
-    timer: Option<Pin<Box<Sleep>>>,
+    timer: Timer,
 }
 
 impl<S> MergedNotices<S> {
@@ -48,7 +49,7 @@ impl<S> MergedNotices<S> {
             demand,
             held: None,
             sent: None,
-            timer: None,
+            timer: Timer::default(),
         }
     }
 
@@ -68,12 +69,7 @@ impl<S> MergedNotices<S> {
         if now >= until {
             return Poll::Ready(());
         }
-        let new_timer = || Box::pin(tokio::time::sleep_until(until));
-        let timer = self.timer.get_or_insert_with(new_timer);
-        if timer.deadline() != until {
-            timer.as_mut().reset(until);
-        }
-        timer.poll_unpin(context)
+        self.timer.poll_until(until, context)
     }
 
     fn pass(&mut self, request: Request) -> Request {

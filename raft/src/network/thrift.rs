@@ -9,15 +9,14 @@
 //! Test: `a_spare_follower_gets_steady_writes_in_steps`.
 //! Test: `a_spare_follower_takes_over_when_the_other_stalls`.
 
-use std::pin::Pin;
 use std::task::Context;
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use kelp_seams::mutant;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Instant;
 
 use super::demand::Demand;
+use super::timer::Timer;
 
 /// Writes wait this long at most when the follower that they depend on stalls.
 const PAUSE: Duration = Duration::from_millis(8);
@@ -27,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(8);
 pub(super) struct Thrift {
     is_spare: bool,
     paused_until: Option<Instant>,
-    timer: Option<Pin<Box<Sleep>>>,
+    timer: Timer,
 }
 
 impl Thrift {
@@ -49,12 +48,7 @@ impl Thrift {
         if demand.needs_entries(Instant::now(), context.waker()) {
             return false;
         }
-        let new_timer = || Box::pin(tokio::time::sleep_until(until));
-        let timer = self.timer.get_or_insert_with(new_timer);
-        if timer.deadline() != until {
-            timer.as_mut().reset(until);
-        }
-        if timer.poll_unpin(context).is_pending() || mutant!("never_hedge") {
+        if self.timer.poll_until(until, context).is_pending() || mutant!("never_hedge") {
             self.paused_until = Some(until);
         }
         self.paused_until.is_some()
