@@ -8,12 +8,12 @@ use openraft::raft::{
 
 use crate::base::codec::{Codec, CodecError};
 use crate::base::payload;
-use crate::base::type_config::TypeConfig;
+use crate::base::type_config::{LogId, TypeConfig};
 use crate::log::vote_record;
 use crate::rpc::message::{
     AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
     RaftKind, ReadIndexReply, ReadIndexRequest, SnapshotBegin, SnapshotChunk, SnapshotReply,
-    TransferId,
+    SyncNoticeReply, TransferId,
 };
 
 /// Decodes a request between nodes, envelope and body.
@@ -32,6 +32,7 @@ pub fn peer_request(bytes: &Bytes) {
         Some(RaftKind::SnapshotFinish) => check_body::<TransferId>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmRequest>(body),
         Some(RaftKind::ReadIndex) => check_body::<ReadIndexRequest>(body),
+        Some(RaftKind::SyncNotice) => check_body::<LogId>(body),
         // It has no body.
         Some(RaftKind::Clock) | None => {}
     }
@@ -51,6 +52,7 @@ pub fn peer_reply(bytes: &Bytes) {
         Some(RaftKind::ReadIndex) => check_body::<ReadIndexReply>(body),
         Some(RaftKind::Confirm) => check_body::<ConfirmReply>(body),
         Some(RaftKind::Clock) => check_body::<ClockReply>(body),
+        Some(RaftKind::SyncNotice) => check_body::<SyncNoticeReply>(body),
         Some(RaftKind::SnapshotBegin | RaftKind::SnapshotChunk | RaftKind::SnapshotFinish) => {
             check_body::<SnapshotReply>(body);
         }

@@ -28,9 +28,10 @@
 //!   Test: `a_relaxed_mode_and_a_second_member_exclude_each_other`.
 //! - A restarted leader never resumes its term: it may have lost entries that it sent.
 //!   Test: `a_restarted_leader_that_lost_its_tail_does_not_rewrite_it`.
-//! - Reads depend neither on a lease nor on a disk (`reads`).
+//! - Reads depend on no lease, and on no disk while the followers answer (`reads`).
 //!   Test: `a_leader_that_was_cut_off_gives_no_read_point`.
 //!   Test: `reads_continue_while_follower_disks_stall`.
+//!   Test: `a_read_does_not_wait_for_an_entry_that_the_followers_have_declined`.
 //! - The log is discarded only as far as the state is flushed (`snapshot::retention`). Committed
 //!   but unflushed entries are replayed at startup (`replica::recovery`).
 //!   Test: `needed_entries_are_never_purged`.
@@ -68,7 +69,9 @@ pub use replica::inspection::{
     InspectedVote, InspectedWork, Inspection,
 };
 pub use replica::member_change::{MemberChange, MemberChanged, MemberError};
-pub use replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts};
+pub use replica::options::{
+    APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, NEAR_TIME_MAX, RaftOptions, RaftParts,
+};
 pub use replica::restore::{NewCluster, Restoration, RestoreError, restore};
 pub use replica::shard::offline::RestoreAs;
 pub use replica::survivor::{RecoverError, Survivor, recover, survivor, vote_for_leader};

@@ -13,6 +13,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;
 mod pipeline;
 pub(crate) mod server;
+pub(crate) mod sync_notice;
 mod thrift;
 mod timer;
 mod window;

@@ -67,6 +67,9 @@ pub use propose::Proposal;
 pub use replay::{Replay, Trial, Until};
 pub use status::{FormerLeader, RaftStatus, Role, SnapshotStatus, StopReason};
 
+/// How long a read waits for apply before it asks again: longer than a follower needs to decline a sync notice.
+const ROUND_AGAIN_TIME: Duration = Duration::from_millis(20);
+
 /// A replica of one Raft group. Clones refer to the same replica.
 ///
 /// Dropping the last clone does not stop the replica; [`Raft::shutdown`] does.
@@ -137,6 +140,37 @@ impl Raft {
     /// [`Raft::wait_applied`] before reading.
     pub async fn read_index(&self, deadline: Duration) -> Result<ReadPoint, ReadError> {
         self.inner.reads.point(deadline).await
+    }
+
+    /// Like [`Raft::read_index`], and then waits until that position is applied. `time_max` bounds
+    /// each of the two waits.
+    pub async fn applied_read_index(&self, time_max: Duration) -> Result<ReadPoint, ReadError> {
+        let point = self.read_index(time_max).await?;
+        // The entry may not be committed, and never be. A later round can then name an earlier one.
+        let earlier = async {
+            loop {
+                tokio::time::sleep(ROUND_AGAIN_TIME).await;
+                if let Ok(again) = self.read_index(time_max).await
+                    && again.index < point.index
+                    && self
+                        .wait_applied(again.index, ROUND_AGAIN_TIME)
+                        .await
+                        .is_ok()
+                {
+                    return again;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            applied = self.wait_applied(point.index, time_max) => applied.map(|()| point),
+            again = earlier => Ok(again),
+        }
+    }
+
+    /// Call it before writes are sent to the leader. A far follower then commits them by itself.
+    pub fn note_forwarding(&self) {
+        self.inner.reads.note_forwarding();
     }
 
     /// A linearizable view for all reads that arrived before this call, if this node leads as the

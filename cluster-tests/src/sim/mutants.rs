@@ -9,6 +9,7 @@ mod list;
 mod reads;
 mod redis;
 mod relay;
+mod sync_notices;
 
 use std::sync::LazyLock;
 
@@ -22,6 +23,7 @@ pub(crate) static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
         reads::MUTANTS,
         redis::MUTANTS,
         relay::MUTANTS,
+        sync_notices::MUTANTS,
         shards::mutants::MUTANTS,
         backups::MUTANTS,
     ]

@@ -375,6 +375,10 @@ fn entries(rng: &SimRng) -> EntryLimits {
             .fork("entries in flight")
             .pick(&in_flight)
             .expect("none is 0"),
+        // A simulated round trip takes some ticks, so each seed chooses whether followers are far.
+        near_time_max: *rng
+            .fork("near time")
+            .pick(&[Duration::ZERO, Duration::from_millis(50)]),
     }
 }
 

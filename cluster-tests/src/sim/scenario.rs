@@ -23,6 +23,7 @@ mod reads;
 mod slow_commits;
 mod snapshots;
 mod sole_voter;
+mod sync_notices;
 #[cfg(test)]
 mod tests;
 mod upgrades;
@@ -112,6 +113,9 @@ pub(crate) fn all() -> &'static [Scenario] {
         gathering::WRITERS_LEAVE,
         gathering::WATCHED_FOLLOWER,
         gathering::SPARE_FOLLOWER,
+        sync_notices::FAR_FOLLOWER,
+        sync_notices::FAR_LEARNER,
+        sync_notices::LATE_NOTICE,
     ]
 }
 

@@ -281,12 +281,8 @@ impl Access {
         } = &*self.parts.replica;
         let rounds = async {
             while raft.view_alone().is_none() {
-                let round = async {
-                    let point = raft.read_index(time_max).await?;
-                    raft.wait_applied(point.index, time_max).await
-                };
-                match round.await {
-                    Ok(()) => break,
+                match raft.applied_read_index(time_max).await {
+                    Ok(_) => break,
                     Err(ReadError::Stopped) => {
                         // A Redis connection asks again at once, until the node has closed it.
                         tokio::time::sleep(ROUND_PAUSE).await;

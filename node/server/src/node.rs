@@ -34,7 +34,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kelp_admin::status_report::ReportedBackups;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, LogRetention, Raft, SNAPSHOT_BYTES_PER_SECOND, StopReason, Timing,
+    APPEND_ENTRIES_MAX, LogRetention, NEAR_TIME_MAX, Raft, SNAPSHOT_BYTES_PER_SECOND, StopReason,
+    Timing,
 };
 use kelp_seams::Executor;
 use kelp_state::{ClusterId, GroupId, KnownFeatures, Member, NodeId};
@@ -251,6 +252,8 @@ pub struct EntryLimits {
     /// Maximum entries that the leader has proposed but not applied. Default 4. More does not help:
     /// queued writes enlarge the next entry, and each entry costs an openraft round on each node.
     pub in_flight_max: NonZeroUsize,
+    /// From this round trip to the leader on, a follower commits by itself. Default 0.4 ms.
+    pub near_time_max: Duration,
 }
 
 impl Default for EntryLimits {
@@ -258,6 +261,7 @@ impl Default for EntryLimits {
         Self {
             per_append_max: APPEND_ENTRIES_MAX,
             in_flight_max: NonZeroUsize::new(4).expect("it is not 0"),
+            near_time_max: NEAR_TIME_MAX,
         }
     }
 }

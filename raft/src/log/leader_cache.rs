@@ -8,6 +8,8 @@
 //! - *The position covers everything that any node has applied.* A commit is noted here before this
 //!   node applies it, and before it is sent to another node. The core does these in either order.
 //!   Test: `the_position_follows_the_commits_of_its_leader`.
+//!   A follower can also commit an entry by itself, so each sync notice is noted before it is sent.
+//!   Test: `the_position_covers_a_sync_notice_until_its_follower_declines`.
 //!
 //! The only voter needs no round at all, and reads its newest state while:
 //! - *No other node can lead.* Another node can become a voter only through a membership entry.
@@ -20,6 +22,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kelp_seams::mutant;
 use kelp_state::{LogIndex, NodeId};
 use openraft::{RaftState, ServerState};
 
@@ -39,6 +42,8 @@ struct State {
     /// The position of `leader`, if it is the only voter.
     alone_from: Option<LogIndex>,
     committed: Option<LogId>,
+    /// The sync notices for entries after `committed`, with their followers. The entries in flight limit them.
+    announced: BTreeSet<(LogId, NodeId)>,
     appended: Option<LogIndex>,
     has_replicated: bool,
 }
@@ -52,21 +57,18 @@ impl LeaderCache {
     /// [`LeaderCache::store`].
     pub(crate) fn get(&self) -> Result<LeaderState, Revocations> {
         let state = self.state.lock();
-        let mut leader = state.leader.clone().ok_or(state.revocations)?;
-        // The ids of earlier leaders are smaller, and a later leader would have cleared the cache.
-        leader.position = leader
-            .position
-            .max(state.committed.unwrap_or(leader.position));
-        Ok(leader)
+        let leader = state.leader.clone().ok_or(state.revocations)?;
+        Ok(state.advanced(leader))
     }
 
-    /// Caches the core's answer, unless the cache was cleared after `seen`.
-    pub(crate) fn store(&self, seen: Revocations, leader: &LeaderState) {
+    /// Caches the core's answer, unless the cache was cleared after `seen`. Returns the leader's state now.
+    pub(crate) fn store(&self, seen: Revocations, leader: LeaderState) -> LeaderState {
         let mut state = self.state.lock();
         if state.revocations == seen && state.leader.is_none() {
             state.alone_from = leader.is_sole_voter().then(|| index_of(leader.position));
             state.leader = Some(leader.clone());
         }
+        state.advanced(leader)
     }
 
     /// Whether a state that includes `applied` may serve a read that has already arrived.
@@ -90,6 +92,17 @@ impl LeaderCache {
     pub(crate) fn note_committed(&self, committed: Option<LogId>) {
         let mut state = self.state.lock();
         state.committed = state.committed.max(committed);
+        state.announced.retain(|(id, _)| Some(*id) > committed);
+    }
+
+    /// Call before `follower` gets a sync notice for `id`. It gets at most one for each entry.
+    pub(crate) fn note_announced(&self, id: LogId, follower: NodeId) {
+        self.state.lock().announced.insert((id, follower));
+    }
+
+    /// Call when `follower` has promised not to commit `id` because of its notice.
+    pub(crate) fn note_declined(&self, id: LogId, follower: NodeId) {
+        self.state.lock().announced.remove(&(id, follower));
     }
 
     /// The last entry that this node knows as committed.
@@ -105,6 +118,19 @@ impl LeaderCache {
     /// Call before anything is sent to another node.
     pub(crate) fn note_replication(&self) {
         self.state.lock().has_replicated = true;
+    }
+}
+
+impl State {
+    /// Moves the position of `leader` to the last entry that any node may have applied.
+    fn advanced(&self, mut leader: LeaderState) -> LeaderState {
+        let announced = self.announced.last().map(|(id, _)| *id);
+        let announced = announced.filter(|_| !mutant!("read_at_commit_index"));
+        // The ids of earlier leaders are smaller. After a later leader, no majority confirms this one.
+        if let Some(last) = self.committed.max(announced) {
+            leader.position = leader.position.max(last);
+        }
+        leader
     }
 }
 
@@ -167,9 +193,9 @@ mod tests {
         let (cache, position) = (LeaderCache::default(), LogIndex::new(5));
         let seen = cache.get().unwrap_err();
         cache.revoke();
-        cache.store(seen, &sole_voter(id(2, 5)));
+        cache.store(seen, sole_voter(id(2, 5)));
         assert!(!cache.may_read_alone(Some(position)));
-        cache.store(cache.get().unwrap_err(), &sole_voter(id(2, 5)));
+        cache.store(cache.get().unwrap_err(), sole_voter(id(2, 5)));
         assert!(cache.may_read_alone(Some(position)));
         assert!(!cache.may_read_alone(position.previous()));
     }
@@ -177,11 +203,28 @@ mod tests {
     #[test]
     fn the_position_follows_the_commits_of_its_leader() {
         let cache = LeaderCache::default();
-        cache.store(cache.get().unwrap_err(), &sole_voter(id(2, 5)));
+        cache.store(cache.get().unwrap_err(), sole_voter(id(2, 5)));
         let positions = [id(1, 4), id(2, 7), id(2, 6)].map(|committed| {
             cache.note_committed(Some(committed));
             cache.get().unwrap().position
         });
         assert_eq!(positions, [id(2, 5), id(2, 7), id(2, 7)]);
+    }
+
+    #[test]
+    fn the_position_covers_a_sync_notice_until_its_follower_declines() {
+        let (cache, [first, second]) = (LeaderCache::default(), [2, 3].map(NodeId::new));
+        cache.note_announced(id(2, 6), first);
+        let stored = cache.store(cache.get().unwrap_err(), sole_voter(id(2, 5)));
+        assert_eq!(stored.position, id(2, 6));
+        cache.note_announced(id(2, 7), first);
+        cache.note_announced(id(2, 7), second);
+        let positions = [first, second].map(|follower| {
+            cache.note_declined(id(2, 7), follower);
+            cache.get().unwrap().position
+        });
+        assert_eq!(positions, [id(2, 7), id(2, 6)]);
+        cache.note_committed(Some(id(2, 6)));
+        assert!(cache.state.lock().announced.is_empty());
     }
 }

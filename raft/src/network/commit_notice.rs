@@ -2,8 +2,8 @@
 //!
 //! openraft sends a *notice*, a request without entries, at each commit. Under load those are half of
 //! all appends. A read on a follower needs none, because its reply names the commit. So only a follower
-//! with waiters, such as watches, gets them at once ([`Demand`]). Any other follower gets a notice only
-//! if it has not received a new commit index for [`HOLD_MAX`] (docs/adr/0110).
+//! with waiters, such as watches, gets them at once ([`Demand`]), unless it has had a sync notice for the entry.
+//! Any other follower gets a notice only if it has not received a new commit index for [`HOLD_MAX`] (docs/adr/0110).
 //!
 //! Invariant: no commit index is held for longer than [`HOLD_MAX`].
 //! Test: `a_held_notice_is_sent_after_the_longest_hold_or_at_the_end`.
@@ -59,7 +59,8 @@ impl<S> MergedNotices<S> {
             return Poll::Ready(());
         };
         let now = Instant::now();
-        let until = if !self.demand.needs_notices(now, context.waker()) {
+        let commits_itself = notice.leader_commit <= *self.demand.announced.lock();
+        let until = if commits_itself || !self.demand.needs_notices(now, context.waker()) {
             sent_at + HOLD_MAX
         } else if notice.leader_commit < notice.prev_log_id {
             sent_at + HOLD_BEFORE_COMMIT_MAX

@@ -15,7 +15,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, V
 
 use crate::applier::Applier;
 use crate::base::codec::Codec;
-use crate::base::type_config::{LogPayload, TypeConfig, Vote, index_of, node_of};
+use crate::base::type_config::{LogId, LogPayload, TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
@@ -23,11 +23,12 @@ use crate::network::demand::Demands;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::clocks::ReplicatedClock;
+use crate::reads::commits::vote_of;
 use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
 use crate::rpc::message::{
     AppendReply, Candidacy, ClockReply, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest,
-    RaftKind, ReadIndexRequest, SnapshotBegin, SnapshotReply,
+    RaftKind, ReadIndexRequest, SnapshotBegin, SnapshotReply, SyncNoticeReply,
 };
 use crate::snapshot::Receiver;
 use crate::snapshot::state_machine::OpenRaft;
@@ -88,6 +89,7 @@ impl Server {
             RaftKind::Transfer => self.transfer(from, body)?,
             RaftKind::ReadIndex => self.read_index(from, decode(body)?),
             RaftKind::Confirm => self.confirm(from, body)?,
+            RaftKind::SyncNotice => self.sync_notice(from, decode(body)?)?,
             RaftKind::Clock => self.replicated_clock(),
             RaftKind::SnapshotBegin => self.snapshot_begin(from, body)?,
             RaftKind::SnapshotChunk => snapshot_step(receiver().chunk(from, decode(body)?)),
@@ -171,13 +173,19 @@ impl Server {
     }
 
     fn read_index(&self, from: NodeId, request: ReadIndexRequest) -> Answer {
-        let demand = self.demands.of(from);
-        demand.demand_entries();
-        if request.has_waiters {
-            demand.demand_notices();
-        }
+        self.demands.note(from, request.notices);
         let reads = Arc::clone(&self.reads);
         async move { Ok(reads.answer_peer(from, request.vote).await.encode()) }.boxed()
+    }
+
+    fn sync_notice(&self, from: NodeId, synced: LogId) -> Result<Answer, HandleError> {
+        check_sender(from, &vote_of(synced))?;
+        let reads = Arc::clone(&self.reads);
+        let answer = async move {
+            let has_committed = reads.commits.commit_when_synced(synced).await;
+            Ok(SyncNoticeReply { has_committed }.encode())
+        };
+        Ok(answer.boxed())
     }
 
     /// Answered from memory, because the core and the disk may both be blocked.

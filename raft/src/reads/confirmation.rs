@@ -55,6 +55,11 @@ pub(crate) enum Verdict {
     Open,
 }
 
+/// Whether these two nodes together are a majority of each set of `voters`.
+pub(crate) fn are_majority(nodes: [NodeId; 2], voters: &[BTreeSet<NodeId>]) -> bool {
+    Tally::new(voters).is_majority(|voter| nodes.contains(voter))
+}
+
 /// The answers of the voters in one round.
 #[derive(Debug)]
 pub(crate) struct Tally<'a> {

@@ -23,7 +23,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId, Term};
 use openraft::async_runtime::WatchReceiver;
@@ -33,22 +32,23 @@ use tokio::time::Instant;
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
-use crate::base::type_config::{LogId, Vote, node_of};
+use crate::base::type_config::{LogId, Vote, index_of, node_of, voter_sets};
 use crate::log::conflict::ConflictCheck;
 use crate::log::leader_cache::{LeaderCache, LeaderState};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::reads::clocks::ReplicatedClock;
-use crate::reads::commits::{RepliedCommits, is_of_leader};
-use crate::reads::confirmation::{Answer, Tally, Verdict};
+use crate::reads::commits::{LearnedCommits, vote_of};
+use crate::reads::confirmation::{Answer, Tally, Verdict, are_majority};
+use crate::reads::distance::Distance;
 use crate::reads::rounds::Rounds;
 use crate::reads::voters::Voters;
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
-use crate::rpc::message::{self, RaftKind, ReadIndexReply, ReadIndexRequest, ReadPoint};
+use crate::rpc::message::{self, Notices, RaftKind, ReadIndexReply, ReadIndexRequest, ReadPoint};
 use crate::snapshot::state_machine::OpenRaft;
 
-/// How often a follower with waiters renews its demand for commit notices.
+/// How often a follower with waiters renews its demand for notices.
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A position that included everything committed when its round began.
@@ -79,8 +79,9 @@ pub(crate) struct ReadIndex {
     remote: Rounds<Waiter>,
     /// The newest position that was proved here, and when its round began.
     proved: Lock<Option<ConfirmedPoint>>,
-    commits: RepliedCommits,
-    /// When this node last asked a leader for commit notices.
+    pub(crate) commits: LearnedCommits,
+    distance: Distance,
+    /// When this node last asked a leader for notices.
     demanded_notices: Lock<Option<Instant>>,
     /// Whether a round panicked.
     panicked: watch::Sender<bool>,
@@ -112,7 +113,8 @@ impl ReadIndex {
             local: Rounds::new(),
             remote: Rounds::new(),
             proved: Lock::default(),
-            commits: RepliedCommits::new(raft.clone(), Arc::clone(conflicts), leader_cache),
+            commits: LearnedCommits::new(raft.clone(), Arc::clone(conflicts), leader_cache),
+            distance: Distance::new(links.near_time_max),
             demanded_notices: Lock::default(),
             panicked: watch::Sender::new(false),
         }
@@ -154,7 +156,8 @@ impl ReadIndex {
         }
     }
 
-    /// Makes the leader announce its commits at once, if something here waits for them.
+    /// Makes the leader announce its commits at once, if something here waits for them. A far
+    /// follower also asks for its syncs.
     pub(crate) fn demand_notices_if(&self, has_waiters: impl FnOnce() -> bool) {
         let demanded = *self.demanded_notices.lock();
         if demanded.is_none_or(|demanded| demanded.elapsed() >= RENEWAL_INTERVAL)
@@ -162,22 +165,36 @@ impl ReadIndex {
             && let Some(leader) = self.leader().filter(|leader| *leader != self.links.node)
         {
             *self.demanded_notices.lock() = Some(Instant::now());
-            let request = ReadIndexRequest {
-                vote: self.submitted_vote.get(),
-                has_waiters: true,
+            let vote = self.submitted_vote.get();
+            let notices = if self.gains_by_sync_notices() {
+                Notices::CommitsAndSyncs
+            } else {
+                Notices::Commits
             };
             // Outside of the rounds, so that no read waits for the reply.
-            drop(self.send(leader, request));
+            tokio::spawn(self.send(leader, ReadIndexRequest { vote, notices }));
         }
     }
 
-    /// Notes that a caller waits until the entry at `index` is applied. It needs a commit notice,
-    /// unless the reply of a round has brought that commit.
+    /// Notes that a caller waits until the entry at `index` is applied. It needs a notice, unless
+    /// that commit is known.
     pub(crate) fn note_wait_for(&self, index: LogIndex) {
-        self.demand_notices_if(|| {
-            self.proved()
-                .is_none_or(|proved| proved.point.index < index)
-        });
+        self.demand_notices_if(|| self.commits.last().map(index_of) < Some(index));
+    }
+
+    /// Notes a write for the leader. For a near follower, the leader's reply is soon enough.
+    pub(crate) fn note_forwarding(&self) {
+        self.demand_notices_if(|| self.gains_by_sync_notices());
+    }
+
+    /// Only to save messages: the leader checks the majority itself.
+    fn gains_by_sync_notices(&self) -> bool {
+        let is_majority_with = |leader| {
+            let metrics = self.raft.server_metrics();
+            let voters = voter_sets(metrics.borrow_watched().membership_config.membership());
+            are_majority([leader, self.links.node], &voters) || mutant!("learner_commits")
+        };
+        self.distance.is_far() && self.leader().is_some_and(is_majority_with)
     }
 
     /// Answers the read index request of the node `from`, which has submitted `vote`.
@@ -193,15 +210,15 @@ impl ReadIndex {
         }
     }
 
-    /// The last commit, if a follower with `vote` can pass it to its core. The `point` of a new
-    /// leader may be after it.
+    /// The last commit, if a follower with `vote` can pass it to its core. The `point` may be after
+    /// it, for a new leader or after a sync notice.
     fn commit_for(&self, vote: Option<Vote>, point: ReadPoint) -> Option<LogId> {
         let vote = vote?;
         if mutant!("commit_read_point") {
             return Some(LogId::new(vote.leader_id, point.index.get()));
         }
         let committed = self.leader_cache.committed();
-        committed.filter(|committed| is_of_leader(*committed, vote))
+        committed.filter(|committed| vote_of(*committed) == vote)
     }
 
     /// Needs no round if the two nodes are a majority. The vote counts only for the reads of `from`:
@@ -287,7 +304,7 @@ impl ReadIndex {
     }
 
     /// This node's state as a leader. Its position covers everything acknowledged before the call.
-    async fn leading(&self) -> Result<LeaderState, ReadError> {
+    pub(crate) async fn leading(&self) -> Result<LeaderState, ReadError> {
         let seen = match self.leader_cache.get() {
             Ok(cached) => return Ok(cached),
             Err(seen) => seen,
@@ -297,8 +314,7 @@ impl ReadIndex {
             let leader = self.leader().filter(|leader| *leader != self.links.node);
             return Err(ReadError::NoLeader { leader });
         };
-        self.leader_cache.store(seen, &leading);
-        Ok(leading)
+        Ok(self.leader_cache.store(seen, leading))
     }
 
     /// A tally with this node's own answer.
@@ -321,10 +337,8 @@ impl ReadIndex {
         }
         // Read after the round began, so that it confirms the leader for these reads.
         let vote = self.submitted_vote.get();
-        let request = ReadIndexRequest {
-            vote,
-            has_waiters: false,
-        };
+        let notices = Notices::None;
+        let request = ReadIndexRequest { vote, notices };
         let body = self
             .send(leader, request)
             .await
@@ -351,13 +365,15 @@ impl ReadIndex {
         &self,
         leader: NodeId,
         request: ReadIndexRequest,
-    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+    ) -> impl Future<Output = Result<Bytes, CallError>> + use<> {
         let kind = RaftKind::ReadIndex;
         let request = message::encode_request(kind, self.links.group, &request);
         // The leader waits one election timeout for its quorum; allow as much for the network.
         let deadline = self.links.timing.election_max.saturating_mul(2);
-        self.links
-            .call(leader, PeerClass::Control, kind, request, deadline)
+        let call = self
+            .links
+            .call(leader, PeerClass::Control, kind, request, deadline);
+        self.distance.measure(call)
     }
 
     /// Adds the current time, which followers sync to. A leader may not know it until its first

@@ -44,15 +44,12 @@ impl Raft {
     /// Pins a state that includes every write acknowledged by any node before this call.
     pub async fn pin_state(&self, deadline: Duration) -> Result<PinnedState, PinError> {
         let until = Instant::now() + deadline;
-        let left = || until.saturating_duration_since(Instant::now());
         let index = if mutant!("backup_without_asking") {
             self.status().applied
         } else {
-            Some(self.read_index(left()).await?.index)
+            let point = tokio::time::timeout_at(until, self.applied_read_index(deadline)).await;
+            Some(point.unwrap_or(Err(ReadError::Timeout))?.index)
         };
-        if let Some(index) = index {
-            self.wait_applied(index, left()).await?;
-        }
         self.pin_flushed(index, until).await
     }
 

@@ -119,8 +119,7 @@ impl Raft {
     /// # Errors
     /// There is no majority to ask, or this node cannot read its state.
     pub async fn is_member(&self, node: NodeId, deadline: Duration) -> Result<bool, ReadError> {
-        let point = self.read_index(deadline).await?;
-        self.wait_applied(point.index, deadline).await?;
+        self.applied_read_index(deadline).await?;
         let unreadable = |error: &dyn std::error::Error| ReadError::Unreachable(error.to_string());
         let record = self.inner.state.view().membership();
         let record = record.map_err(|error| unreadable(&error))?;
@@ -166,11 +165,7 @@ impl Raft {
     fn catch_up(&self, deadline: Duration) -> BoxFuture<'_, Result<(), MemberError>> {
         Box::pin(async move {
             self.status_as_leader()?;
-            let point = self.read_index(deadline).await;
-            let applied = match point {
-                Ok(point) => self.wait_applied(point.index, deadline).await,
-                Err(error) => Err(error),
-            };
+            let applied = self.applied_read_index(deadline).await.map(drop);
             applied.map_err(|error| match error {
                 ReadError::NoLeader { leader } => MemberError::NotLeader { leader },
                 ReadError::Stopped => MemberError::Stopped,

@@ -22,6 +22,10 @@ use crate::snapshot::retention::LogRetention;
 /// The default [`RaftOptions::append_entries_max`]. The byte limit usually applies first.
 pub const APPEND_ENTRIES_MAX: NonZeroU64 = NonZeroU64::new(4096).expect("it is not 0");
 
+/// The default [`RaftOptions::near_time_max`]: above a round trip on one machine or switch, and below
+/// one between two zones.
+pub const NEAR_TIME_MAX: Duration = Duration::from_micros(400);
+
 /// The default [`RaftOptions::changes_bytes_max`]: seconds of changes at full load, or hours in a
 /// cluster that stores configuration.
 pub const CHANGES_BYTES_MAX: usize = 32 << 20;
@@ -56,6 +60,9 @@ pub struct RaftOptions {
     /// Log entries per append request, at most; usually [`APPEND_ENTRIES_MAX`]. Fewer make a follower
     /// that lags catch up more slowly, since each request costs it a sync.
     pub append_entries_max: NonZeroU64,
+    /// A follower whose round trips to the leader all take this long commits by itself, for the price of
+    /// a further message; usually [`NEAR_TIME_MAX`].
+    pub near_time_max: Duration,
     /// The feature versions that this binary supports.
     pub features: KnownFeatures,
     /// Reads wait until the state has this feature version; see [`Raft::serves`](crate::Raft::serves).

@@ -31,6 +31,7 @@ use crate::network::failover::Failover;
 use crate::network::heartbeat;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
+use crate::network::sync_notice::SyncNotices;
 use crate::reads::clocks::{self, ReplicatedClock};
 use crate::reads::read_index::ReadIndex;
 use crate::replica::options::{FixedOptions, RaftOptions, RaftParts, raft_config};
@@ -193,6 +194,14 @@ impl Raft {
             interval,
             self.status_watch(),
         ));
+        let sync_notices = SyncNotices {
+            raft: self.inner.raft.clone(),
+            links: Arc::clone(&self.inner.links),
+            reads: Arc::clone(&self.inner.reads),
+            demands: Arc::clone(&self.inner.server.demands),
+            log: self.inner.log.clone(),
+        };
+        tokio::spawn(sync_notices.run(self.status_watch()));
         tokio::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
         tokio::spawn(Arc::clone(&time).poll_voters());
@@ -222,6 +231,7 @@ fn links(options: &RaftOptions, parts: &RaftParts) -> Arc<Links> {
         node: options.node,
         group: options.group,
         timing: options.timing,
+        near_time_max: options.near_time_max,
         bus: Arc::clone(&parts.bus),
         clocks: Arc::new(MemberClocks::new(Arc::clone(&parts.seams.clock))),
         ticks: Ticks::of(&*parts.seams.clock),

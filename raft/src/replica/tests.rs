@@ -17,6 +17,7 @@ mod snapshots;
 mod sole_voter;
 mod start;
 mod sync_modes;
+mod sync_notices;
 mod thrift;
 mod time;
 

@@ -26,6 +26,8 @@ pub(crate) struct Links {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
     pub(crate) timing: Timing,
+    /// A round trip to a near peer can take less than this.
+    pub(crate) near_time_max: Duration,
     pub(crate) ticks: Ticks,
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) clocks: Arc<MemberClocks>,

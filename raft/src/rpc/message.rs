@@ -17,10 +17,12 @@ use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::large_copy::copy_step;
 use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 
-pub(crate) use append::AppendReply;
+pub(crate) use append::{AppendReply, SyncNoticeReply};
 pub(crate) use election::Candidacy;
 pub use read::ReadPoint;
-pub(crate) use read::{ClockReply, ConfirmReply, ConfirmRequest, ReadIndexReply, ReadIndexRequest};
+pub(crate) use read::{
+    ClockReply, ConfirmReply, ConfirmRequest, Notices, ReadIndexReply, ReadIndexRequest,
+};
 pub(crate) use snapshot::{
     BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Meta, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,
     TransferId,
@@ -51,6 +53,7 @@ pub(crate) enum RaftKind {
     SnapshotFinish = 8,
     Confirm = 9,
     Clock = 10,
+    SyncNotice = 11,
 }
 
 impl RaftKind {
@@ -66,6 +69,7 @@ impl RaftKind {
             8 => Self::SnapshotFinish,
             9 => Self::Confirm,
             10 => Self::Clock,
+            11 => Self::SyncNotice,
             _ => return None,
         })
     }

@@ -8,7 +8,7 @@ use kelp_storage::{Database, Keyspace};
 
 use crate::base::timing::Timing;
 use crate::base::type_config::{LeaderId, LogId, Vote};
-use crate::replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions};
+use crate::replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, NEAR_TIME_MAX, RaftOptions};
 use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
 use crate::snapshot::retention::LogRetention;
 
@@ -21,6 +21,7 @@ pub(crate) fn raft_options(node: u16, cluster: u8) -> RaftOptions {
         retention: LogRetention::default(),
         changes_bytes_max: CHANGES_BYTES_MAX,
         append_entries_max: APPEND_ENTRIES_MAX,
+        near_time_max: NEAR_TIME_MAX,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         features: KNOWN_FEATURES,
         serves_from: KNOWN_FEATURES.oldest,

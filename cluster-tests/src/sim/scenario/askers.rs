@@ -53,10 +53,10 @@ fn three_calm_nodes(plan: &mut Plan) {
     plan.profile = NetProfile::CALM;
 }
 
-fn learner(world: &mut World) -> Result<(), Failure> {
+/// Adds a fourth node that stays a learner, and waits until it follows `old`.
+pub(super) fn add_learner(world: &mut World, old: NodeId) -> Result<NodeId, Failure> {
     world.cluster.enable_joins();
-    let (old, learner) = (leader(world)?, NodeId::new(4));
-    let rest = world.cluster.others(old);
+    let learner = NodeId::new(4);
     let member = Member {
         stays_learner: true,
         ..world.cluster.setup().learner(learner)
@@ -68,6 +68,13 @@ fn learner(world: &mut World) -> Result<(), Failure> {
         let leader = statuses.get(&learner).and_then(|status| status.leader);
         leader == Some(old)
     })?;
+    Ok(learner)
+}
+
+fn learner(world: &mut World) -> Result<(), Failure> {
+    let old = leader(world)?;
+    let rest = world.cluster.others(old);
+    let learner = add_learner(world, old)?;
     let mut reads = Reads::default();
     read_for(world, &mut reads, learner, Duration::from_millis(200))?;
     demand(reads.served > 0, || "the learner serves no read".to_owned())?;

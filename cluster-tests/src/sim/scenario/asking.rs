@@ -66,6 +66,18 @@ impl Reads {
         let answer = ask(world, node, |inside| async move {
             inside.raft.read_index(READ_TIME_MAX).await
         });
+        self.add(world, node, answer);
+    }
+
+    /// Like [`Reads::ask`], for a read that is served only when the node has applied that index.
+    pub(super) fn ask_until_applied(&mut self, world: &World, node: NodeId) {
+        let answer = ask(world, node, |inside| async move {
+            inside.raft.applied_read_index(READ_TIME_MAX).await
+        });
+        self.add(world, node, answer);
+    }
+
+    fn add(&mut self, world: &World, node: NodeId, answer: Answer<Result<ReadPoint, ReadError>>) {
         self.open.push(PendingRead {
             node,
             committed: world.committed().end(),

@@ -303,7 +303,7 @@ fn stalled_followers(world: &mut World) -> Result<(), Failure> {
             let until = world.cluster.now() + STALL;
             while world.cluster.now() < until {
                 let (asked, served) = (world.cluster.now(), reads.served);
-                reads.ask(world, first);
+                reads.ask_until_applied(world, first);
                 while reads.served == served {
                     world.pass(Duration::from_millis(1))?;
                     reads.verify()?;

@@ -50,6 +50,7 @@ fn three_quick_nodes(plan: &mut Plan) {
     plan.knobs.nodes = 3;
     plan.knobs.wire = false;
     plan.knobs.disk_speed = DiskSpeed::FAST;
+    plan.knobs.entries.near_time_max = Duration::MAX;
     plan.profile = NetProfile::CALM;
 }
 
@@ -118,7 +119,7 @@ fn spare_follower(world: &mut World) -> Result<(), Failure> {
 
 /// Starts `count` writes at `node`, each after the reply to the last. Answers with the entry of the
 /// last one, or with `None` if a write is late.
-fn write(world: &World, node: NodeId, count: u32) -> Answer<Option<LogIndex>> {
+pub(super) fn write(world: &World, node: NodeId, count: u32) -> Answer<Option<LogIndex>> {
     ask(world, node, move |inside| async move {
         let mut last = None;
         for _ in 0..count {

@@ -87,6 +87,8 @@ pub(super) const BEFORE_FIRST_ENTRY: Scenario = Scenario {
     about: "a new leader must not serve reads before its first entry is committed (Raft §8)",
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.max(3);
+        // A far follower would commit by itself, and know as much as its leader.
+        plan.knobs.entries.near_time_max = Duration::MAX;
         plan.profile = NetProfile::CALM;
     },
     script: before_first_entry,

@@ -43,8 +43,7 @@ impl Replica {
     /// A view for all reads that arrived before this call. `time_max` bounds the wait for the
     /// leader, and again that for apply.
     pub(crate) async fn confirmed_view(&self, time_max: Duration) -> Result<StateView, ReadError> {
-        let point = self.raft.read_index(time_max).await?;
-        self.raft.wait_applied(point.index, time_max).await?;
+        let point = self.raft.applied_read_index(time_max).await?;
         Ok(self.raft.state().view().asked_at(point.time))
     }
 

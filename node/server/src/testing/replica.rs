@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, LogRetention, PeerBus,
-    PeerClass, Raft, RaftOptions, RaftParts, RaftStatus, Role, SNAPSHOT_BYTES_PER_SECOND,
+    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, LogRetention, NEAR_TIME_MAX,
+    PeerBus, PeerClass, Raft, RaftOptions, RaftParts, RaftStatus, Role, SNAPSHOT_BYTES_PER_SECOND,
     SnapshotStatus, SnapshotTransfer, Timing,
 };
 use kelp_state::{LogIndex, Member, NodeId, Term};
@@ -50,6 +50,7 @@ pub(crate) async fn start_raft(
         retention: LogRetention::default(),
         changes_bytes_max: CHANGES_BYTES_MAX,
         append_entries_max: APPEND_ENTRIES_MAX,
+        near_time_max: NEAR_TIME_MAX,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         features: KNOWN_FEATURES,
         serves_from: KNOWN_FEATURES.oldest,

@@ -1,4 +1,6 @@
-//! The append request (log entries or a heartbeat) and its reply.
+//! The append request (log entries or a heartbeat) and its reply, and the reply to a sync notice.
+//!
+//! The body of a sync notice is a log id.
 
 use bytes::{BufMut, BytesMut};
 use openraft::raft::AppendEntriesRequest;
@@ -110,5 +112,23 @@ impl Codec for AppendReply {
             HIGHER_VOTE => Self::HigherVote(Vote::read(reader)?),
             other => return Err(CodecError::undefined("append outcome", other)),
         })
+    }
+}
+
+/// A follower's answer to a sync notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SyncNoticeReply {
+    /// If not, it never commits the entry because of this notice.
+    pub(crate) has_committed: bool,
+}
+
+impl Codec for SyncNoticeReply {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u8(u8::from(self.has_committed));
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let has_committed = reader.flag("has committed")?;
+        Ok(Self { has_committed })
     }
 }

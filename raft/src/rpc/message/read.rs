@@ -30,23 +30,40 @@ pub struct ReadPoint {
 pub(crate) struct ReadIndexRequest {
     /// The sender's submitted vote, read after its reads began. Without it, the body is empty.
     pub(crate) vote: Option<Vote>,
-    /// Whether the sender needs commit notices at once. An empty request does, since its reply names no commit.
-    pub(crate) has_waiters: bool,
+    /// An empty request needs commit notices, since its reply names no commit.
+    pub(crate) notices: Notices,
+}
+
+/// The notices that a follower needs without delay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Notices {
+    None = 0,
+    Commits = 1,
+    CommitsAndSyncs = 2,
 }
 
 impl Codec for ReadIndexRequest {
     fn put(&self, out: &mut BytesMut) {
         if let Some(vote) = self.vote {
             vote.put(out);
-            out.put_u8(u8::from(self.has_waiters));
+            out.put_u8(self.notices as u8);
         }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, CodecError> {
-        let vote = (reader.remaining() > 0).then(|| Vote::read(reader));
-        let vote = vote.transpose()?;
-        let has_waiters = vote.is_none() || reader.flag("has waiters")?;
-        Ok(Self { vote, has_waiters })
+        if reader.remaining() == 0 {
+            let (vote, notices) = (None, Notices::Commits);
+            return Ok(Self { vote, notices });
+        }
+        let vote = Some(Vote::read(reader)?);
+        let notices = match reader.u8("notices")? {
+            0 => Notices::None,
+            1 => Notices::Commits,
+            2 => Notices::CommitsAndSyncs,
+            other => return Err(CodecError::undefined("notices", other)),
+        };
+        Ok(Self { vote, notices })
     }
 
     fn capacity(&self) -> usize {

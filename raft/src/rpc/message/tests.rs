@@ -269,11 +269,11 @@ fn transfers_survive_the_wire() {
 #[test]
 fn a_request_for_a_read_index_may_lack_the_vote() {
     let vote = Some(Vote::new_committed(3, 2));
-    for has_waiters in [false, true] {
-        check_round_trip(&ReadIndexRequest { vote, has_waiters });
+    for notices in [Notices::None, Notices::Commits, Notices::CommitsAndSyncs] {
+        check_round_trip(&ReadIndexRequest { vote, notices });
     }
     let empty = ReadIndexRequest::decode(Bytes::new()).unwrap();
-    assert_eq!((empty.vote, empty.has_waiters), (None, true));
+    assert_eq!((empty.vote, empty.notices), (None, Notices::Commits));
 }
 
 #[test]

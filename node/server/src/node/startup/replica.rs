@@ -113,6 +113,7 @@ fn raft_options(options: &NodeOptions, plan: &MemoryPlan) -> RaftOptions {
         retention: options.retention,
         changes_bytes_max: plan.storage(CHANGES_BYTES_MAX),
         append_entries_max: options.entries.per_append_max,
+        near_time_max: options.entries.near_time_max,
         snapshot_bytes_per_second: options.snapshot_bytes_per_second,
         features: options.features,
         serves_from: options.serves_from,

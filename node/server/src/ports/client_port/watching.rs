@@ -208,10 +208,8 @@ impl WatchJob {
     /// A revision that includes everything that is committed by now.
     async fn confirmed(&self, deadline: Duration) -> Result<Revision, ReadError> {
         let raft = &self.port.replica.raft;
-        let until = Instant::now() + deadline;
-        let point = raft.read_index(deadline).await?;
-        let left = until.saturating_duration_since(Instant::now());
-        raft.wait_applied(point.index, left).await?;
+        let confirmed = tokio::time::timeout(deadline, raft.applied_read_index(deadline)).await;
+        confirmed.unwrap_or(Err(ReadError::Timeout))?;
         Ok(raft.changes().through())
     }
 }

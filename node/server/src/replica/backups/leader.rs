@@ -196,10 +196,7 @@ impl<'a> Leader<'a> {
         if self.is_stopping {
             return Ok(());
         }
-        let current = async {
-            let point = raft.read_index(CLUSTER_TIME_MAX).await?;
-            raft.wait_applied(point.index, CLUSTER_TIME_MAX).await
-        };
+        let current = raft.applied_read_index(CLUSTER_TIME_MAX);
         current.await.map(drop).map_err(|error| error.to_string())
     }
 

@@ -196,6 +196,7 @@ impl Sender {
                 Box::pin(async move { (attempt, answer.await) })
             }
             LeaderLocation::Peer(leader) => {
+                self.replica.raft.note_forwarding();
                 let request = forward::encode_request(self.replica.group, &attempt.sub_batch);
                 // A call that never completes must not pin the bytes of a settled sub-batch.
                 attempt.sub_batch.commands = Bytes::new();

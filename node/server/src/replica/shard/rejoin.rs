@@ -218,11 +218,7 @@ impl Shards {
 
     /// The state with all that this group has committed.
     async fn current_state(&self) -> Option<Arc<ShardState>> {
-        let point = self.raft.read_index(COMMAND_TIME_MAX).await.ok()?;
-        self.raft
-            .wait_applied(point.index, COMMAND_TIME_MAX)
-            .await
-            .ok()?;
+        self.raft.applied_read_index(COMMAND_TIME_MAX).await.ok()?;
         self.raft.shard_state()
     }
 }

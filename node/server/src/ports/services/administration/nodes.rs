@@ -78,11 +78,7 @@ pub(super) async fn relate(access: &Access, position: &[u8]) -> Result<Related, 
     let relate = |position: Position| on_disk(access, move |raft| raft.relate(cluster, &position));
     let mut relation = relate(position.clone()).await?;
     if matches!(relation, Relation::Ahead(_)) {
-        let current = async {
-            let point = raft.read_index(CLUSTER_TIME_MAX).await?;
-            raft.wait_applied(point.index, CLUSTER_TIME_MAX).await
-        };
-        current
+        raft.applied_read_index(CLUSTER_TIME_MAX)
             .await
             .map_err(|error| AccessError::Unavailable(error.to_string()))?;
         relation = relate(position).await?;
