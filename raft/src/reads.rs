@@ -4,6 +4,7 @@ pub(crate) mod clocks;
 pub(crate) mod commits;
 pub(crate) mod confirmation;
 mod distance;
+pub(crate) mod proofs;
 pub(crate) mod read_index;
 mod rounds;
 mod voters;

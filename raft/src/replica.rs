@@ -50,7 +50,8 @@ use crate::log::sync_mode::LogSync;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
 use crate::reads::clocks::ReplicatedClock;
-use crate::reads::read_index::{ConfirmedPoint, ReadIndex};
+use crate::reads::proofs::ConfirmedPoint;
+use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::PeerHandler;
 use crate::rpc::links::Links;
 use crate::rpc::message::ReadPoint;
@@ -202,8 +203,11 @@ impl Raft {
         max_age: Duration,
         index: Option<LogIndex>,
     ) -> Result<Option<StateView>, StateError> {
+        let view = self.inner.state.view();
+        let applied = view.applied()?;
+        let proof = self.inner.reads.proofs().newest(applied);
         let Some(ConfirmedPoint { asked, point }) =
-            self.inner.reads.proved().filter(|_| self.serves())
+            proof.filter(|_| applied >= index && self.serves())
         else {
             return Ok(None);
         };
@@ -216,10 +220,7 @@ impl Raft {
         // The time of the point was taken within its round, so this is not before now.
         let elapsed = u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
         let time = StampMillis::new(point.time.get().saturating_add(elapsed));
-        let view = self.inner.state.view().asked_at(time);
-        let applied = view.applied()?;
-        let is_enough = applied >= Some(point.index) && applied >= index;
-        Ok(is_enough.then_some(view))
+        Ok(Some(view.asked_at(time)))
     }
 
     /// Waits until the entry at `index` is applied and visible to readers, and the replica

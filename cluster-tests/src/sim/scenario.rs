@@ -23,6 +23,7 @@ mod reads;
 mod slow_commits;
 mod snapshots;
 mod sole_voter;
+mod stale_reads;
 mod sync_notices;
 #[cfg(test)]
 mod tests;
@@ -69,6 +70,7 @@ pub(crate) fn all() -> &'static [Scenario] {
         reads::LATE_REPLIES,
         reads::BEFORE_FIRST_ENTRY,
         reads::TRANSFER,
+        stale_reads::OWN_WRITES,
         askers::LEARNER,
         askers::BEFORE_FIRST_COMMIT,
         askers::LATE_REQUEST,

@@ -56,6 +56,8 @@ commands! {
         "Returns its argument.";
     "hello" -1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Hello)), "6.0.0"
         "Chooses the protocol version.";
+    "kelp.reads" -2 [NoScript Loading Fast; OutsideTransactions] NoKey, Node(Connection(ConnectionCommand::Reads)), "7.2.0"
+        "Chooses whether the connection's reads may be stale.";
     "ping" -1 [Loading Fast] NoKey, Direct(DirectCommand::Ping) => ping, "1.0.0"
         "Shows that the connection works.";
     "quit" -1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Quit)), "1.0.0"

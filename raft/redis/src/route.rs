@@ -173,6 +173,8 @@ pub enum ConnectionCommand {
     Hello,
     Monitor,
     Quit,
+    /// KELP.READS.
+    Reads,
     Reset,
     WhoAmI,
 }

@@ -65,7 +65,7 @@ pub(crate) struct ReplicatedClock {
     raft: OpenRaft,
     pub(crate) clock: Arc<dyn Clock>,
     members: Arc<MemberClocks>,
-    progress: watch::Receiver<Progress>,
+    pub(super) progress: watch::Receiver<Progress>,
     state: StateReader,
     counted: CountedClock,
     poll: VoterPoll,

@@ -17,7 +17,7 @@
 //! With three voters, a follower and its leader are a majority. So the leader answers a follower at
 //! once, and a read takes one round trip on any node.
 //!
-//! The last round's result is cached. Stale reads use it if that round began recently enough.
+//! Stale reads use the result of an earlier round, if that round began recently enough.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,7 @@ use crate::reads::clocks::ReplicatedClock;
 use crate::reads::commits::{LearnedCommits, vote_of};
 use crate::reads::confirmation::{Answer, Tally, Verdict, are_majority};
 use crate::reads::distance::Distance;
+use crate::reads::proofs::{ConfirmedPoint, Proofs};
 use crate::reads::rounds::Rounds;
 use crate::reads::voters::Voters;
 use crate::rpc::bus::{BusError, PeerClass};
@@ -50,14 +51,6 @@ use crate::snapshot::state_machine::OpenRaft;
 
 /// How often a follower with waiters renews its demand for notices.
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// A position that included everything committed when its round began.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ConfirmedPoint {
-    /// When the round began, on this node's monotonic clock.
-    pub(crate) asked: Monotonic,
-    pub(crate) point: ReadPoint,
-}
 
 /// The result of a round, shared by all its waiters.
 type RoundResult = Result<ReadPoint, ReadError>;
@@ -77,8 +70,7 @@ pub(crate) struct ReadIndex {
     local: Rounds<Waiter>,
     /// Rounds that ask the leader.
     remote: Rounds<Waiter>,
-    /// The newest position that was proved here, and when its round began.
-    proved: Lock<Option<ConfirmedPoint>>,
+    proofs: Lock<Proofs>,
     pub(crate) commits: LearnedCommits,
     distance: Distance,
     /// When this node last asked a leader for notices.
@@ -112,7 +104,7 @@ impl ReadIndex {
             confirmed: Lock::default(),
             local: Rounds::new(),
             remote: Rounds::new(),
-            proved: Lock::default(),
+            proofs: Lock::default(),
             commits: LearnedCommits::new(raft.clone(), Arc::clone(conflicts), leader_cache),
             distance: Distance::new(links.near_time_max),
             demanded_notices: Lock::default(),
@@ -134,9 +126,9 @@ impl ReadIndex {
         }
     }
 
-    /// The newest position that a round of this node has proved.
-    pub(crate) fn proved(&self) -> Option<ConfirmedPoint> {
-        *self.proved.lock()
+    /// What the rounds of this node have proved.
+    pub(crate) fn proofs(&self) -> Proofs {
+        *self.proofs.lock()
     }
 
     /// When the last round began in which a majority confirmed that this node leads.
@@ -147,13 +139,6 @@ impl ReadIndex {
     fn note_confirmed(&self, asked: Monotonic) {
         let mut confirmed = self.confirmed.lock();
         *confirmed = (*confirmed).max(Some(asked));
-    }
-
-    fn prove(&self, new: ConfirmedPoint) {
-        let mut proved = self.proved.lock();
-        if proved.is_none_or(|known| known.asked < new.asked) {
-            *proved = Some(new);
-        }
     }
 
     /// Makes the leader announce its commits at once, if something here waits for them. A far
@@ -269,7 +254,10 @@ impl ReadIndex {
                 Side::Remote => self.ask_leader().await,
             };
             if let Ok(point) = result {
-                self.prove(ConfirmedPoint { asked, point });
+                let applied = self.time.progress.borrow().applied;
+                self.proofs
+                    .lock()
+                    .add(ConfirmedPoint { asked, point }, applied);
             }
             self.rounds(side).finish(waiting.len());
             deliver(waiting, &result);

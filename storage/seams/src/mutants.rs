@@ -112,6 +112,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "skip_vote_fsync",
     "slots_before_view",
     "snapshot_without_membership",
+    "stale_forgets_write",
     "stale_without_proof",
     "stamp_by_own_clock",
     "standing_of_any_shard",

@@ -39,6 +39,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "log order of reads that may be stale, by the age that they allow",
     },
     Mutant {
+        name: "stale_forgets_write",
+        place: "node/server/src/ports/redis_port/state/stale_reads.rs",
+        bug: "After KELP.READS STALE, a read misses a write of its connection that the leader has \
+              answered and the node has not applied.",
+        needs: Scenario("stale-own-writes"),
+        finder: "the scenario `stale-own-writes`",
+    },
+    Mutant {
         name: "commit_read_point",
         place: "raft/src/reads/read_index.rs",
         bug: "The reply to a read names its position as committed. For a new leader that is its \

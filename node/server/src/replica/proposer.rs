@@ -294,6 +294,11 @@ impl Proposer {
         self.notify_failed(outcomes, now);
     }
 
+    /// The last entry that has answered a write of this node. The node may not have applied it yet.
+    pub(crate) fn answered_index(&self) -> Option<LogIndex> {
+        self.lock().answered_index
+    }
+
     /// The last entry that has answered, if deferred writes can be queued again.
     fn deferred_at(&self) -> Option<LogIndex> {
         let outbox = self.lock();

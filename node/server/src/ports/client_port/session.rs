@@ -306,6 +306,10 @@ impl ProtocolSession for Session {
         self.lane.wants_round()
     }
 
+    fn view_without_round(&mut self) -> Option<StateView> {
+        self.lane.replica().raft.view_alone()
+    }
+
     fn begin_round(&mut self) {
         self.lane.begin_round();
     }

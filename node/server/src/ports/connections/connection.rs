@@ -130,6 +130,8 @@ pub(crate) trait ProtocolSession {
     fn advance(&mut self);
     /// True when a ReadIndex round should start; [`ProtocolSession::begin_round`] takes its readers.
     fn wants_round(&self) -> bool;
+    /// A view that serves those readers in place of a round.
+    fn view_without_round(&mut self) -> Option<StateView>;
     /// The waiting reads share the round that starts now.
     fn begin_round(&mut self);
     /// Takes the result of the round; after a failure its readers wait for another.
@@ -275,7 +277,7 @@ impl<D: ProtocolSession> Connection<D> {
         self.check_memory();
         self.session.advance();
         while self.session.wants_round()
-            && let Some(view) = self.port.replica.raft.view_alone()
+            && let Some(view) = self.session.view_without_round()
         {
             self.session.begin_round();
             self.session.end_round(Ok(view));

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::table::Flag;
-use kelp_state::EXACT_FEATURES;
 use kelp_state::shard::Coverage;
+use kelp_state::{EXACT_FEATURES, StateView};
 use kelp_wire::RespVersion;
 use tokio::sync::oneshot;
 
@@ -30,7 +30,7 @@ use super::pops::PutBacks;
 use super::relay::preamble::Numbers;
 use super::replies::Replies;
 use super::run::node::rdb::SyncOptions;
-use super::state::{SentScripts, Transaction};
+use super::state::{SentScripts, StaleReads, Transaction};
 use crate::observe::RequestKind;
 use crate::ports::connections::SMALL_REQUEST_BYTES;
 use crate::ports::connections::mailbox::Mailbox;
@@ -67,6 +67,7 @@ pub(super) struct Connection {
     pub(super) recipient: Recipient,
     pub(super) transaction: Transaction,
     pub(super) scripts: SentScripts,
+    pub(super) stale_reads: Option<StaleReads>,
     pub(super) sync_options: SyncOptions,
     /// Set by its first pop in another shard.
     pub(super) relayed_pops: Option<PutBacks>,
@@ -118,6 +119,7 @@ impl Connection {
             recipient: Recipient::new(&context, &client, mode.kind == ServerKind::Sentinel),
             transaction: Transaction::default(),
             scripts: SentScripts::default(),
+            stale_reads: None,
             sync_options: SyncOptions::default(),
             relayed_pops: None,
             redirected_slot: None,
@@ -144,6 +146,17 @@ impl Connection {
             passed,
             is_numbered: self.numbers.is_some(),
         }
+    }
+
+    /// A view for its reads that needs no round: that of the only voter, or a stale one.
+    /// `only_reads` says that it has nothing else in flight.
+    #[inline]
+    pub(super) fn view_without_round(&mut self, only_reads: bool) -> Option<StateView> {
+        let replica = self.context.replica();
+        replica
+            .raft
+            .view_alone()
+            .or_else(|| self.stale_reads.as_mut()?.view(replica, only_reads))
     }
 
     /// Checks the rights for a command that has waited since its first check.

@@ -1,8 +1,8 @@
 //! What the commands of one pass over the input share: a clock reading, the node's facts and a view.
 //!
 //! A view serves only commands that had arrived before it was requested. The only voter gets one at
-//! once, which serves the whole pass: that ends with [`InputPass::end`], before the socket is read
-//! again. The view that a script has waited for serves the input that had arrived with the script.
+//! once, as do stale reads. It serves the whole pass: that ends with [`InputPass::end`], before the
+//! socket is read again. The view that a script has waited for serves the input that had arrived with the script.
 
 use kelp_redis::command::Command;
 use kelp_redis::prefetch::COMMAND_COUNT_MIN;
@@ -10,6 +10,7 @@ use kelp_seams::Monotonic;
 use kelp_state::StateView;
 
 use super::RedisContext;
+use super::connection::Connection;
 use super::plan::facts::{NodeFacts, Pause};
 use super::replies::recorder::is_observed;
 use super::timeouts::DEADLINE;
@@ -21,12 +22,17 @@ const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
 /// The work after which other connections get a turn: a millisecond or two.
 pub(super) const TURN_WORK_MAX: u64 = 512 << 10;
 
+/// Returns a view without waiting, if there is one.
+pub(super) type FindView = fn(&mut Connection) -> Option<StateView>;
+
 #[derive(Default)]
 pub(super) struct InputPass {
     now: Option<Monotonic>,
     pub(super) view: Option<StateView>,
     /// The bytes after the last parsed command that `view` may serve.
     served_bytes: usize,
+    /// Whether a command has waited for `view`, which is then not stale.
+    is_view_shared: bool,
     /// The bytes that had arrived behind the last parsed command.
     arrived_bytes: usize,
     /// If that command had arrived when the node last caught up for it, the bytes behind it that had too.
@@ -91,6 +97,7 @@ impl InputPass {
     /// Takes a view that was requested after the last parsed command, which `arrived` is of.
     pub(super) fn share_view(&mut self, view: StateView, arrived: Arrived) {
         (self.view, self.served_bytes) = (Some(view), arrived.bytes);
+        self.is_view_shared = true;
         // The slots are checked after the view is taken.
         self.forget_facts();
     }
@@ -117,14 +124,15 @@ impl InputPass {
         self.now(context) + context.outage.time_max(DEADLINE)
     }
 
-    /// Takes the view of the only voter, if the node is that. Returns whether the pass has one, on
+    /// Takes a view that needs no round, if `find` has one. Returns whether the pass has one, on
     /// which the slots of its facts still hold.
     #[inline]
-    pub(super) fn take_view(&mut self, context: &RedisContext) -> bool {
+    pub(super) fn take_view(&mut self, connection: &mut Connection, find: FindView) -> bool {
         // The latency of the command counts from here.
-        self.now(context);
-        let raft = &context.replica().raft;
-        (self.view, self.served_bytes) = (raft.view_alone(), usize::MAX);
+        self.now(&connection.context);
+        (self.view, self.served_bytes) = (find(connection), usize::MAX);
+        self.is_view_shared = false;
+        let raft = &connection.context.replica().raft;
         self.has_facts &= self.facts.slots.map(|own| own.served) == raft.slot_guard().served();
         self.view.is_some() && self.has_facts
     }
@@ -162,6 +170,11 @@ impl InputPass {
     /// Call it before a command takes a view of its own: a later read must not see an older state.
     pub(super) fn drop_view(&mut self) {
         self.view = None;
+    }
+
+    /// Drops a view that may be stale.
+    pub(super) fn drop_unshared_view(&mut self) {
+        self.view.take_if(|_| !self.is_view_shared);
     }
 }
 

@@ -325,6 +325,12 @@ impl ProtocolSession for Session {
         self.scheduler.lane.wants_round()
     }
 
+    fn view_without_round(&mut self) -> Option<StateView> {
+        let (lane, slots) = (&self.scheduler.lane, &self.scheduler.replies.slots);
+        let only_reads = !lane.is_writing() && lane.in_flight_count() == slots.len();
+        self.scheduler.connection.view_without_round(only_reads)
+    }
+
     fn begin_round(&mut self) {
         self.scheduler.lane.begin_round();
     }

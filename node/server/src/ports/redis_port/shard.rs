@@ -113,7 +113,11 @@ pub(super) async fn change_table(
         Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Failure::no_leader(
             "no leader of shard 0 took the change; not executed",
         )),
-        Ok(outcome) => Ok(outcome),
+        Ok(outcome) => {
+            // A stale read must see the change, which has not passed this node's proposer.
+            let _applied_or_late = context.view().await;
+            Ok(outcome)
+        }
         Err(ShardError::Refused(text)) => Err(Failure::new(format!("ERR {text}"))),
         Err(ShardError::Unavailable(text)) => {
             Err(Failure::unavailable(format!("{text}; not executed")))

@@ -33,7 +33,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|replicas \
         sentinel|sentinels sentinel|slaves",
     ),
-    ("free", "", "client|capa replconf"),
+    ("free", "", "client|capa kelp.reads replconf"),
     ("read", "", "dbsize keys randomkey scan"),
     (
         "read",

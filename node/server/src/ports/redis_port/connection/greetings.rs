@@ -61,6 +61,7 @@ impl Connection {
         self.recipient.stop();
         self.version = RespVersion::default();
         self.database = 0;
+        self.stale_reads = None;
         let mut details = self.client.details();
         details.name.clear();
         (details.no_evict, details.no_touch) = (false, false);

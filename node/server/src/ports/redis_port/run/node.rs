@@ -34,7 +34,7 @@ use crate::ports::redis_port::publish::publish_message;
 use crate::ports::redis_port::record::audit_node_command;
 use crate::ports::redis_port::replies::Replies;
 use crate::ports::redis_port::scheduler::Scheduler;
-use crate::ports::redis_port::state::{Queued, Subscribed};
+use crate::ports::redis_port::state::{Queued, StaleReads, Subscribed};
 use crate::ports::redis_port::subscriptions::Message;
 
 const NOT_COUNTED: &str = "no leader has recorded the subscription; connect and subscribe again";
@@ -327,6 +327,7 @@ fn connection_command(
             return Ok(Reply::bulk(connection.login.gate.user_name().to_owned()));
         }
         ConnectionCommand::Quit => connection.client.quit(),
+        ConnectionCommand::Reads => connection.stale_reads = StaleReads::parse(arguments)?,
         ConnectionCommand::Reset => {
             if connection.recipient.is_subscribed() {
                 send_messages_first(connection, replies);

@@ -215,7 +215,15 @@ impl Exec {
             && queue
                 .iter()
                 .any(|queued| queued.command.has(Flag::MayWrite));
-        if is_simple(&queue) && absent.is_none() && !needs_trial && observers.is_none() {
+        // The lane may give it a stale view, on which a watched key can look unchanged.
+        let avoids_lane =
+            !writes && connection.stale_reads.is_some() && !call.request.watches.is_empty();
+        if is_simple(&queue)
+            && absent.is_none()
+            && !needs_trial
+            && observers.is_none()
+            && !avoids_lane
+        {
             return if writes {
                 Next::Propose(call)
             } else {

@@ -30,6 +30,15 @@ impl Scheduler {
         let is_queued = matches!(plan.place, Place::Queued);
         self.staged
             .note(incoming.command, incoming.bytes, is_queued);
+        if let Some(stale) = &mut self.connection.stale_reads
+            && !matches!(plan.place, Place::View(_))
+        {
+            if may_use_log(plan.place) {
+                stale.note_write();
+            }
+            // A script, and a read after the end of stale reads, must not use a stale view.
+            self.pass.drop_unshared_view();
+        }
         match plan.place {
             Place::View(reading) => {
                 let (view, connection) = (&mut self.view, &mut self.connection);
@@ -226,5 +235,14 @@ impl Scheduler {
             order.take_turn(meta.slot, StartRule::With(RunKey::Copies), &replies.slots);
         }
         Next::Pending
+    }
+}
+
+/// Whether the reply of a command in this place may come from an entry.
+fn may_use_log(place: Place) -> bool {
+    match place {
+        Place::View(_) | Place::Immediate | Place::Queued => false,
+        Place::Transaction(control) => control == TransactionCommand::Exec,
+        _ => true,
     }
 }

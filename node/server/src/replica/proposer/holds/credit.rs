@@ -137,7 +137,7 @@ impl Pacer {
     fn applied_bytes(&mut self, replica: &Replica) -> u64 {
         // Before the index, which then covers all of these writes.
         let bytes = self.signals.answered_bytes.load(Ordering::SeqCst);
-        let index = replica.proposer.lock().answered_index;
+        let index = replica.proposer.answered_index();
         self.ledger.note_answered(bytes, index);
         self.ledger.note_applied(replica.raft.last_applied())
     }

@@ -24,7 +24,7 @@ use crate::ports::redis_port::command_meta::CommandMeta;
 use crate::ports::redis_port::connection::Connection;
 use crate::ports::redis_port::connection::login::Login;
 use crate::ports::redis_port::execute::Call;
-use crate::ports::redis_port::input_pass::{InputPass, TURN_WORK_MAX, TimeSlice};
+use crate::ports::redis_port::input_pass::{FindView, InputPass, TURN_WORK_MAX, TimeSlice};
 use crate::ports::redis_port::plan::Reading;
 use crate::ports::redis_port::read::{Access, Read, ScanJob, cached_value};
 use crate::ports::redis_port::replies::Replies;
@@ -245,7 +245,9 @@ fn needs_no_slot(connection: &mut Connection, replies: &mut Replies, pass: &mut 
         && replies.slots.is_on()
         && replies.memory.may_serve()
         && !pass.facts(&connection.context).is_observed
-        && take_view(connection, replies, pass)
+        && take_view(connection, replies, pass, |own| {
+            own.view_without_round(true)
+        })
 }
 
 /// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on which
@@ -255,15 +257,21 @@ pub(super) fn take_view(
     connection: &mut Connection,
     replies: &mut Replies,
     pass: &mut InputPass,
+    find: FindView,
 ) -> bool {
     // A view must be newer than the registration of the keys that a client tracks.
     !connection.recipient.tracking.is_on()
-        && (pass.view.is_some() || take_new_view(connection, replies, pass))
+        && (pass.view.is_some() || take_new_view(connection, replies, pass, find))
 }
 
 #[inline(never)]
-fn take_new_view(connection: &mut Connection, replies: &mut Replies, pass: &mut InputPass) -> bool {
-    let has_slots = pass.take_view(&connection.context);
+fn take_new_view(
+    connection: &mut Connection,
+    replies: &mut Replies,
+    pass: &mut InputPass,
+    find: FindView,
+) -> bool {
+    let has_slots = pass.take_view(connection, find);
     // Later commands use the view too, so the table is followed even if the slots have changed.
     pass.view.is_some() && !connection.follow_table(replies) && has_slots
 }

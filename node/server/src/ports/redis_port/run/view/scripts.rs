@@ -35,7 +35,9 @@ impl View {
         if !connection.context.runs_scripts_on_tasks {
             return try_on_view(connection, call);
         }
-        if replies.slots.next_reply() == meta.slot && take_view(connection, replies, pass) {
+        // Never a stale view: what a script reads decides whether it writes.
+        let alone = |own: &mut Connection| own.context.replica().raft.view_alone();
+        if replies.slots.next_reply() == meta.slot && take_view(connection, replies, pass, alone) {
             return self.run_on_pass_view(connection, replies, pass, meta, call);
         }
         let (context, arrived) = (Arc::clone(&connection.context), pass.arrived());
