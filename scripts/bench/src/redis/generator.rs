@@ -25,6 +25,8 @@ use crate::statistics::Samples;
 
 /// It waits without a timeout, so each reply to it means that the primary and a replica have synced.
 const WAITAOF: &[u8] = b"*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n";
+const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+const READS_STALE: &[u8] = b"*2\r\n$10\r\nKELP.READS\r\n$5\r\nSTALE\r\n";
 /// For the last replies. Only a hang reaches it.
 const END_TIMEOUT: Duration = Duration::from_mins(1);
 /// A server that is so far behind the arrivals cannot keep their rate, and gets no further ones.
@@ -40,6 +42,8 @@ pub(super) struct Plan<'a> {
     pub(super) pipeline: u32,
     /// Whether WAITAOF follows each request that has a write.
     pub(super) waits_for_aof: bool,
+    /// Whether each connection begins with KELP.READS STALE.
+    pub(super) reads_stale: bool,
     /// The run ends after this time, or after `commands_max`.
     pub(super) time: Duration,
     pub(super) commands_max: u32,
@@ -85,7 +89,8 @@ async fn drive(plan: &Plan<'_>, options: &Options) -> Result<Outcome> {
         let mut stream = TcpStream::connect(target).await?;
         stream.set_nodelay(true)?;
         // The server has accepted all connections before the time starts.
-        stream.write_all(b"*1\r\n$4\r\nPING\r\n").await?;
+        let first = if plan.reads_stale { READS_STALE } else { PING };
+        stream.write_all(first).await?;
         check_replies(&mut stream, &mut BytesMut::new(), 1).await?;
         streams.push(stream);
     }

@@ -24,6 +24,8 @@ const FILL_TIME_MAX: Duration = Duration::from_hours(1);
 pub(super) enum SideKind {
     /// The program of --kelp.
     Kelp,
+    /// The same, with KELP.READS STALE on each connection.
+    Stale,
     #[value(skip)]
     OtherKelp,
     /// Valkey, with WAITAOF 1 1 behind each request that writes.
@@ -36,12 +38,12 @@ pub(super) enum SideKind {
 
 impl SideKind {
     pub(super) fn can_run(self, row: Row) -> bool {
-        let is_kelp = matches!(self, Self::Kelp | Self::OtherKelp);
+        let is_kelp = matches!(self, Self::Kelp | Self::Stale | Self::OtherKelp);
         match self {
             _ if row.connections == Connections::Follower => is_kelp,
             // A lone client would measure the interval of the replicas' reports, which is a second.
             Self::Waitaof => row.connections.count() > 1 || !row.work.writes(),
-            Self::Limit => row.work != Work::Bullmq,
+            Self::Stale | Self::Limit => row.work != Work::Bullmq,
             _ => true,
         }
     }
@@ -51,6 +53,7 @@ impl fmt::Display for SideKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::Kelp => "Kelp",
+            Self::Stale => "Kelp with stale reads",
             Self::OtherKelp => "Other Kelp",
             Self::Waitaof => "Valkey with WAITAOF",
             Self::Valkey => "Valkey",
@@ -78,7 +81,9 @@ impl<'a> Side<'a> {
         let mut servers = Servers::new(&options.directory.join(format!("{kind:?}")), setup)?;
         let started = match (kind, &options.other_kelp) {
             (SideKind::OtherKelp, Some(other)) => servers.start_kelp(other, setup),
-            (SideKind::Kelp | SideKind::OtherKelp, _) => servers.start_kelp(kelp, setup),
+            (SideKind::Kelp | SideKind::Stale | SideKind::OtherKelp, _) => {
+                servers.start_kelp(kelp, setup)
+            }
             (SideKind::Waitaof | SideKind::Valkey, _) => {
                 servers.start_valkey(&options.server, setup)
             }
@@ -150,6 +155,7 @@ impl<'a> Side<'a> {
                     targets,
                     pipeline,
                     waits_for_aof,
+                    reads_stale: self.kind == SideKind::Stale,
                     time: self.options.time,
                     commands_max,
                     pace,
@@ -172,6 +178,7 @@ impl<'a> Side<'a> {
             targets: vec![leader; FILL_CONNECTIONS],
             pipeline: FILL_PIPELINE,
             waits_for_aof: false,
+            reads_stale: false,
             time: FILL_TIME_MAX,
             commands_max: count,
             pace: Pace::Filling,

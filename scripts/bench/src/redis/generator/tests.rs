@@ -17,6 +17,7 @@ fn plan(name: &str, pipeline: u32, commands_max: u32, pace: Pace) -> Plan<'stati
         targets: Vec::new(),
         pipeline,
         waits_for_aof: true,
+        reads_stale: false,
         time: Duration::from_mins(1),
         commands_max,
         pace,
