@@ -1,7 +1,7 @@
 """Counts the instructions that one node executes for a command on its Redis port, under callgrind.
 
 KELP must be within the budget of each row, or with a second program, within one percent of that. Build both with the same profile.
-A row is the lowest of three rounds. `task` counts the connection's task, and repeats closely. `node` counts all threads without upkeep.
+A row is the lowest of five rounds. `task` counts the connection's task, and repeats closely. `node` counts all threads without upkeep.
 Needs valgrind, and root for a network namespace and a high priority.
 """
 
@@ -11,6 +11,7 @@ import itertools
 import os
 import random
 import re
+import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,7 +24,9 @@ from support.resp import Connection, Words
 ADDRESS = address(1, "resp")
 KEY_COUNT = 64
 MEMBER_COUNT = 100_000
-ROUND_COUNT = 3
+# The first round warms the caches. One or two others have rare work, such as the growth of a hash table or a scan for a timer.
+ROUND_COUNT = 5
+MEMBER_SEED = 7
 GROWTH_MAX = 0.01
 # The budgets of the whole node are for a build with PGO. Any other may take so many times as much.
 RATIO_WITHOUT_PGO = 1.15
@@ -72,7 +75,7 @@ class Case(NamedTuple):
 
     def commands(self, round_number: int) -> Iterator[Words]:
         """Each round names the same members, so the first one warms the caches. Scores and values are new."""
-        members, scores = random.Random(ROUND_COUNT), random.Random(round_number)
+        members, scores = random.Random(MEMBER_SEED), random.Random(round_number)
         for number in itertools.count():
             member, score = members.randrange(MEMBER_COUNT), scores.randrange(MEMBER_COUNT)
             yield self.command.format(key=f"{number % KEY_COUNT:04}", member=f"{member:012}", score=score, value=f"{score:016}").split()
@@ -87,7 +90,7 @@ CASES = [
     Case("zrank", "ZRANK board {member}", MANY, 4, 9_000),
     Case("lrange", "LRANGE list 0 99", MANY, 1, 75_000),
     Case("hset", "HSET hash {member} {value}", MANY, 3, 14_000),
-    Case("lpop", "LPOP list", MANY, 3, 14_000, ["LPUSH", "list", *[f"{0:016}"] * 3_600]),
+    Case("lpop", "LPOP list", MANY, 3, 14_000, ["LPUSH", "list", *[f"{0:016}"] * 1_200 * ROUND_COUNT]),
     Case("zadd", "ZADD board {score} {member}", MANY, 3, 27_000, ["EVAL", READ_PAGES, 1, "board"]),
     Case("set-alone", "SET string:{key} {value}", ALONE, 128, 12_200),
     Case("set-pipelined", "SET string:{key} {value}", PIPELINED, 16, 4_300),
@@ -154,8 +157,11 @@ def measure_case(case: Case, counter: Counter) -> Count:
             turns = [[list(itertools.islice(commands, length)) for _ in connections] for _ in range(case.pipeline_count)]
             counter.order("zero")
             for pipelines in turns:
+                # The node finds all pipelines at once. Otherwise chance decides how many writes share an entry and its pages.
+                os.kill(counter.process_id, signal.SIGSTOP)
                 for connection, pipeline in zip(connections, pipelines, strict=True):
                     connection.send(pipeline)
+                os.kill(counter.process_id, signal.SIGCONT)
                 replies = [connection.read() for connection in connections for _ in range(length)]
                 require(None not in replies and [] not in replies, "each key and member exists")
             rounds.append(counter.take(connection_count * length * case.pipeline_count))
