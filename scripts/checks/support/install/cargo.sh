@@ -5,6 +5,9 @@
 # The first takes the build of the profile `dist` as it is. The second compiles the last commit's own crates without
 # optimisation, and takes the other crates from the debug build.
 
+# .ci/release sets it for the planted bugs. With it, Cargo would build everything again, and not as users do.
+unset RUSTC_WORKSPACE_WRAPPER
+
 # A fixed path, because Cargo keeps a copy of each URL.
 readonly copy=$PWD/target/check-install target=$PWD/target
 rm -rf "$copy"
