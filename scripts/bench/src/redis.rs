@@ -14,6 +14,7 @@ mod options;
 mod servers;
 mod side;
 mod template;
+#[cfg_attr(not(target_os = "linux"), path = "redis/thread_timer.rs")]
 mod timer;
 
 use std::path::Path;
