@@ -6,5 +6,7 @@ pub(crate) mod large_copy;
 pub(crate) mod lock;
 pub(crate) mod payload;
 pub(crate) mod ticks;
+pub(crate) mod timer;
 pub(crate) mod timing;
 pub(crate) mod type_config;
+pub(crate) mod yielding;

@@ -63,6 +63,7 @@ pub use base::error::{ProposeError, RaftError, ReadError, StartError};
 pub use base::large_copy::copy_step;
 pub use base::ticks::Ticks;
 pub use base::timing::Timing;
+pub use base::yielding::yield_to_sockets;
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -15,7 +15,6 @@ mod pipeline;
 pub(crate) mod server;
 pub(crate) mod sync_notice;
 mod thrift;
-mod timer;
 mod window;
 
 use std::future::Future;

@@ -18,7 +18,7 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
 use super::demand::Demand;
-use super::timer::Timer;
+use crate::base::timer::Timer;
 use crate::base::type_config::{LogId, TypeConfig};
 
 type Request = AppendEntriesRequest<TypeConfig>;

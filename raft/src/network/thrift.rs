@@ -16,7 +16,7 @@ use kelp_seams::mutant;
 use tokio::time::Instant;
 
 use super::demand::Demand;
-use super::timer::Timer;
+use crate::base::timer::Timer;
 
 /// Writes wait this long at most when the follower that they depend on stalls.
 const PAUSE: Duration = Duration::from_millis(8);

@@ -4,6 +4,7 @@
 //! starts without them is followed by another one, with all its messages. A single client never waits.
 
 use crate::base::lock::Lock;
+use crate::base::yielding::yield_to_sockets;
 
 /// How often the runtime may read its sockets before a round starts without the expected reads.
 const YIELDS_MAX: usize = 3;
@@ -43,7 +44,7 @@ impl<W> Rounds<W> {
             if !self.expects_more() {
                 break;
             }
-            tokio::task::yield_now().await;
+            yield_to_sockets().await;
         }
         let mut state = self.0.lock();
         // Cleared under the lock of the waiters, so that a new one starts the next task.
@@ -102,7 +103,7 @@ mod tests {
         let mut next = pin!(rounds.next());
         assert_eq!(next.as_mut().now_or_never(), None);
         assert!(!rounds.join('b'));
-        assert_eq!(next.now_or_never(), Some(Some(vec!['a', 'b'])));
+        assert_eq!(next.await, Some(vec!['a', 'b']));
         rounds.finish(2);
         rounds.join('a');
         assert_eq!(rounds.next().await, Some(vec!['a']), "b has left");

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use kelp_raft::{BusError, PeerBus, PeerClass};
+use kelp_raft::{BusError, PeerBus, PeerClass, yield_to_sockets};
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId};
 use tokio::time::Instant;
@@ -83,7 +83,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>, gate: Arc<
     let mut wait = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
         while sender.gather_writes() {
-            tokio::task::yield_now().await;
+            yield_to_sockets().await;
         }
         if let Some(end) = sender.wait_end.filter(|end| *end != wait.deadline()) {
             wait.as_mut().reset(end);

@@ -1,4 +1,7 @@
-//! A timer for streams that hold a request back. It is allocated at its first use.
+//! A timer for short waits that mostly end early. It is allocated at its first use.
+//!
+//! Moving it to a later time costs almost nothing. A new timer that is the runtime's next one costs
+//! two system calls, because the runtime wakes itself to take note of it.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -7,11 +10,11 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, Sleep};
 
 #[derive(Default)]
-pub(super) struct Timer(Option<Pin<Box<Sleep>>>);
+pub(crate) struct Timer(Option<Pin<Box<Sleep>>>);
 
 impl Timer {
     /// Ready from `deadline` on. It replaces the deadline of the last call.
-    pub(super) fn poll_until(&mut self, deadline: Instant, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_until(&mut self, deadline: Instant, context: &mut Context<'_>) -> Poll<()> {
         let new_sleep = || Box::pin(tokio::time::sleep_until(deadline));
         let sleep = self.0.get_or_insert_with(new_sleep);
         if sleep.deadline() != deadline {
