@@ -147,6 +147,18 @@ impl Raft {
     /// each of the two waits.
     pub async fn applied_read_index(&self, time_max: Duration) -> Result<ReadPoint, ReadError> {
         let point = self.read_index(time_max).await?;
+        if self.is_visible(&self.inner.progress.borrow(), point.index) {
+            return Ok(point);
+        }
+        // Boxed, so that the usual read has a small future.
+        Box::pin(self.wait_for_point(point, time_max)).await
+    }
+
+    async fn wait_for_point(
+        &self,
+        point: ReadPoint,
+        time_max: Duration,
+    ) -> Result<ReadPoint, ReadError> {
         // The entry may not be committed, and never be. A later round can then name an earlier one.
         let earlier = async {
             loop {
@@ -234,15 +246,16 @@ impl Raft {
             self.inner.reads_waited.fetch_add(1, Ordering::Relaxed);
             self.inner.reads.note_wait_for(index);
         }
-        let serves_from = self.inner.serves_from;
-        let reached = progress.wait_for(|progress| {
-            progress.applied >= Some(index) && progress.features >= serves_from
-        });
+        let reached = progress.wait_for(|progress| self.is_visible(progress, index));
         match tokio::time::timeout(deadline, reached).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::Stopped),
             Err(_) => Err(ReadError::Timeout),
         }
+    }
+
+    fn is_visible(&self, progress: &Progress, index: LogIndex) -> bool {
+        progress.applied >= Some(index) && progress.features >= self.inner.serves_from
     }
 
     /// The newest changes to users' keys.

@@ -4,7 +4,9 @@
 //! The choice affects only speed: every answer that counts was asked for in the same round.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -14,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::base::codec::Codec;
 use crate::base::lock::Lock;
+use crate::base::timer::Timer;
 use crate::base::type_config::Vote;
 use crate::reads::confirmation::{Answer, Tally, Verdict};
 use crate::rpc::bus::PeerClass;
@@ -38,6 +41,7 @@ struct LastRound {
     /// The voters that have confirmed; empty if the round has failed.
     majority: BTreeSet<NodeId>,
     took: Duration,
+    timer: Timer,
 }
 
 impl Voters {
@@ -49,24 +53,30 @@ impl Voters {
     /// Completes `tally` for the leader of `vote`, within one election timeout.
     pub(super) async fn confirm(&self, mut tally: Tally<'_>, vote: Vote) -> Verdict {
         let begun = Instant::now();
-        let (round, mut first, took) = {
+        let (round, mut first, took, mut timer) = {
             let mut last = self.last.lock();
             last.number += 1;
-            (last.number, std::mem::take(&mut last.majority), last.took)
+            let timer = std::mem::take(&mut last.timer);
+            (
+                last.number,
+                std::mem::take(&mut last.majority),
+                last.took,
+                timer,
+            )
         };
         first.retain(|voter| tally.is_silent(*voter) && !round.is_multiple_of(ROUNDS_PER_RACE));
         let timing = self.links.timing;
         let ask = |voter| self.ask(voter, ConfirmRequest { round, vote });
         let mut answers: FuturesUnordered<_> = first.into_iter().map(ask).collect();
         let head_start = (took * 2).max(HEAD_START_MIN).min(timing.heartbeat);
-        collect(&mut answers, &mut tally, begun + head_start).await;
+        collect(&mut answers, &mut tally, &mut timer, begun + head_start).await;
 
         // Silent voters are asked after each heartbeat interval, since connections may have broken.
         let until = begun + timing.election_max;
         while tally.verdict() == Verdict::Open && Instant::now() < until {
             answers.extend(tally.silent().into_iter().map(ask));
             let again = until.min(Instant::now() + timing.heartbeat);
-            collect(&mut answers, &mut tally, again).await;
+            collect(&mut answers, &mut tally, &mut timer, again).await;
             if tally.verdict() == Verdict::Open {
                 tokio::time::sleep_until(again).await;
             }
@@ -76,6 +86,7 @@ impl Voters {
             let mut last = self.last.lock();
             last.majority = tally.into_confirming();
             last.took = begun.elapsed();
+            last.timer = timer;
         }
         verdict
     }
@@ -106,17 +117,19 @@ impl Voters {
 async fn collect(
     answers: &mut FuturesUnordered<impl Future<Output = Option<(NodeId, Answer)>>>,
     tally: &mut Tally<'_>,
+    timer: &mut Timer,
     until: Instant,
 ) {
-    let collected = async {
-        while tally.verdict() == Verdict::Open
-            && let Some(answer) = answers.next().await
-        {
-            if let Some((voter, answer)) = answer {
-                tally.note(voter, answer);
+    let collected = poll_fn(|context| {
+        while tally.verdict() == Verdict::Open {
+            match answers.poll_next_unpin(context) {
+                Poll::Ready(Some(Some((voter, answer)))) => tally.note(voter, answer),
+                Poll::Ready(Some(None)) => {}
+                Poll::Ready(None) => break,
+                Poll::Pending => return timer.poll_until(until, context),
             }
         }
-    };
-    // The verdict tells whether the time was enough.
-    drop(tokio::time::timeout_at(until, collected).await);
+        Poll::Ready(())
+    });
+    collected.await;
 }
