@@ -65,7 +65,11 @@ impl Shape {
 
     /// The slots of a hash, each in another segment, and its fingerprint.
     fn slots(self, hash: u64) -> ([usize; 3], u8) {
-        let mixed = mix(hash.wrapping_add(self.seed));
+        self.slots_of_mixed(mix(hash.wrapping_add(self.seed)))
+    }
+
+    /// The first slot rises with `mixed`.
+    fn slots_of_mixed(self, mixed: u64) -> ([usize; 3], u8) {
         let first_slots = u64::from(self.segment_count) << self.segment_bits;
         let first = (u128::from(mixed) * u128::from(first_slots)) >> 64;
         let first = u64::try_from(first).expect("it is below the count of slots");
@@ -79,21 +83,26 @@ impl Shape {
 
 /// Builds a filter over `hashes`. None when it would be longer than a block may be.
 pub(super) fn build(hashes: &[u64]) -> Option<Vec<u8>> {
-    let mut hashes = hashes.to_vec();
-    // Duplicate hashes cannot be peeled.
-    hashes.sort_unstable();
-    hashes.dedup();
-    let shape = Shape::of(hashes.len())?;
+    Shape::of(hashes.len())?;
+    (1..=TRIES_MAX).find_map(|attempt| build_with(hashes, mix(attempt)))
+}
+
+/// Also `None` if this seed fails.
+fn build_with(hashes: &[u64], seed: u64) -> Option<Vec<u8>> {
+    let mixed = hashes.iter().map(|hash| mix(hash.wrapping_add(seed)));
+    let mut mixed: Vec<_> = mixed.collect();
+    // In this order, the slots in use stay in the processor's cache. Duplicates cannot be peeled.
+    mixed.sort_unstable();
+    mixed.dedup();
+    let shape = Shape {
+        seed,
+        ..Shape::of(mixed.len())?
+    };
     let slot_count = shape.slot_count()?;
-    let shapes = (1..=TRIES_MAX).map(|attempt| Shape {
-        seed: mix(attempt),
-        ..shape
-    });
-    let mut peeled = shapes.filter_map(|shape| Some((shape, peel(&hashes, shape, slot_count)?)));
-    let (shape, order) = peeled.next()?;
+    let order = peel(&mixed, shape, slot_count)?;
     let mut slots = vec![0_u8; slot_count];
     for (hash, alone) in order.into_iter().rev() {
-        let ([first, second, third], fingerprint) = shape.slots(hash);
+        let ([first, second, third], fingerprint) = shape.slots_of_mixed(hash);
         slots[alone] = 0;
         slots[alone] = fingerprint ^ slots[first] ^ slots[second] ^ slots[third];
     }
@@ -103,13 +112,13 @@ pub(super) fn build(hashes: &[u64]) -> Option<Vec<u8>> {
     Some(slots)
 }
 
-/// The peeling order: each hash with a slot that no later one uses. `None` if this seed fails.
+/// The peeling order: each mixed hash with a slot that no later one uses. `None` if this seed fails.
 fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usize)>> {
     // Per slot, the count and XOR of its hashes. At count 1, the XOR is the remaining hash.
     let mut counts = vec![0_u32; slot_count];
     let mut sums = vec![0_u64; slot_count];
     for &hash in hashes {
-        for slot in shape.slots(hash).0 {
+        for slot in shape.slots_of_mixed(hash).0 {
             counts[slot] += 1;
             sums[slot] ^= hash;
         }
@@ -122,7 +131,7 @@ fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usi
         }
         let hash = sums[slot];
         order.push((hash, slot));
-        for other in shape.slots(hash).0 {
+        for other in shape.slots_of_mixed(hash).0 {
             counts[other] -= 1;
             sums[other] ^= hash;
             if counts[other] == 1 {
