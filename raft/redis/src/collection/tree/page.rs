@@ -211,6 +211,10 @@ impl<B: Deref<Target = [u8]>> Page<B> {
 impl PageRef<'_> {
     fn search_from(self, mut low: usize, key: &[u8]) -> Result<(usize, bool)> {
         let (ends, data) = self.parts();
+        if low == 0 {
+            // A leaf is rarely in the processor's cache. These loads overlap, and those of a search do not.
+            std::hint::black_box(data.iter().step_by(64).fold(0, |all, byte| all | byte));
+        }
         let (mut high, wanted) = (ends.len(), first_word(key));
         while low < high {
             let middle = usize::midpoint(low, high);
