@@ -276,7 +276,7 @@ impl Connection {
     ) -> Result<PendingReply, CallError> {
         match self.handle.try_start(request, deadline)? {
             Some(pending) => Ok(pending),
-            None => self.start_when_ready(request, deadline).await,
+            None => Box::pin(self.start_when_ready(request, deadline)).await,
         }
     }
 

@@ -98,6 +98,15 @@ impl Lane {
         if let Some(connection) = self.lock().current() {
             return Ok(connection);
         }
+        // Boxed, because the future of every call would otherwise have the size of a TLS handshake.
+        Box::pin(self.dial(settings, deadline)).await
+    }
+
+    async fn dial(
+        &self,
+        settings: &Settings,
+        deadline: Instant,
+    ) -> Result<Connection, Option<ConnectError>> {
         let _dialling = timeout_at(deadline, self.dialling.lock())
             .await
             .map_err(|_| None)?;
