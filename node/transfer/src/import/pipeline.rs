@@ -3,9 +3,11 @@
 //! Progress is the longest prefix of acknowledged records. A record waits while a write to its key
 //! is in flight, so the later record wins regardless of connections and retries.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io::BufRead;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use kelp_client::ClientError;
@@ -15,8 +17,8 @@ use tokio::sync::mpsc;
 use super::repeats::Repeats;
 use crate::record::{ReadError, Record, RecordReader};
 
-/// Requests in flight: enough to fill a proposal while another is being replicated.
-pub(super) const REQUESTS_MAX: usize = 256;
+/// Requests in flight: enough that the fixed cost of a commit is small beside its records.
+pub(super) const REQUESTS_MAX: usize = 2_048;
 /// Bytes in flight; a larger record is sent alone.
 pub(super) const BYTES_MAX: usize = 8 << 20;
 const BATCH_RECORDS_MAX: usize = 256;
@@ -104,7 +106,7 @@ pub(super) struct Pipeline<'a> {
     sink: &'a dyn Sink,
     show: &'a dyn Fn(Outcome),
     in_flight: FuturesOrdered<BoxFuture<'static, Written>>,
-    keys: BTreeSet<Vec<u8>>,
+    keys: HashSet<Vec<u8>, BuildHasherDefault<DefaultHasher>>,
     doubtful: BTreeSet<Vec<u8>>,
     bytes: usize,
     done: Outcome,
@@ -127,7 +129,7 @@ impl<'a> Pipeline<'a> {
             sink,
             show,
             in_flight: FuturesOrdered::new(),
-            keys: BTreeSet::new(),
+            keys: HashSet::default(),
             doubtful: BTreeSet::new(),
             bytes: 0,
             done: Outcome { records: 0, offset },
@@ -168,7 +170,7 @@ impl<'a> Pipeline<'a> {
             tokio::select! {
                 biased;
                 Some(written) = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    if let Err(stop) = self.finish(written) {
+                    if let Err(stop) = self.finish_from(written) {
                         return stop;
                     }
                 }
@@ -185,9 +187,8 @@ impl<'a> Pipeline<'a> {
     fn can_start(&self, record: &Record) -> bool {
         let fits = self.in_flight.len() < REQUESTS_MAX
             && self.bytes.saturating_add(weight(record)) <= BYTES_MAX;
-        let key = record.name();
-        let is_free = !self.keys.contains(&key) && !self.doubtful.contains(&key);
-        (fits || self.in_flight.is_empty()) && is_free
+        let is_free = |key: Vec<u8>| !self.keys.contains(&key) && !self.doubtful.contains(&key);
+        (fits || self.in_flight.is_empty()) && is_free(record.name())
     }
 
     fn start(&mut self, record: Record, offset: u64) {
@@ -210,6 +211,16 @@ impl<'a> Pipeline<'a> {
         }));
     }
 
+    /// Takes this result and all that are ready behind it. New writes then start together.
+    fn finish_from(&mut self, written: Written) -> Result<(), Stop> {
+        self.finish(written)?;
+        while let Some(Some(written)) = self.in_flight.next().now_or_never() {
+            self.finish(written)?;
+        }
+        (self.show)(self.done);
+        Ok(())
+    }
+
     fn finish(&mut self, written: Written) -> Result<(), Stop> {
         self.bytes -= written.bytes;
         self.keys.remove(&written.key);
@@ -221,7 +232,6 @@ impl<'a> Pipeline<'a> {
                 if let Some(offset) = written.offset {
                     self.done.records += 1;
                     self.done.offset = offset;
-                    (self.show)(self.done);
                 }
                 Ok(())
             }

@@ -1,16 +1,16 @@
 //! Counts the records whose key an earlier record of the same import had.
 
-use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hasher as _};
+use std::collections::HashSet;
+use std::hash::{BuildHasherDefault, DefaultHasher, Hasher as _};
 
 use indicatif::HumanCount;
 use kelp_command::words::counted;
 
-/// The most keys that are remembered, each as a hash of 8 bytes: about 30 MB.
+/// The most keys that are remembered, each as a hash of 8 bytes: about 40 MB.
 const KEYS_MAX: usize = 2_000_000;
 
 pub(super) struct Repeats {
-    seen: BTreeSet<u64>,
+    seen: HashSet<u64, BuildHasherDefault<DefaultHasher>>,
     keys_max: usize,
     count: u64,
     /// Whether a key was not remembered, so that its repeats are missed.
@@ -20,7 +20,7 @@ pub(super) struct Repeats {
 impl Default for Repeats {
     fn default() -> Self {
         Self {
-            seen: BTreeSet::new(),
+            seen: HashSet::default(),
             keys_max: KEYS_MAX,
             count: 0,
             is_incomplete: false,

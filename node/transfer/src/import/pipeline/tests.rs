@@ -135,7 +135,8 @@ async fn a_key_that_is_being_written_waits() {
 #[tokio::test]
 async fn writes_in_flight_are_bounded() {
     let sink = Held::default();
-    let text = thousand_records();
+    let lines = (0..2 * REQUESTS_MAX).map(|number| format!("{number}\tx\n"));
+    let text = lines.collect::<Vec<_>>().concat();
     let mut pipeline = Pipeline::new(&sink, 0, &|_| {});
     let run = pipeline.run(source(&text));
     tokio::pin!(run);
