@@ -147,25 +147,26 @@ export class Commands {
    * @returns {api.Entry<T>}
    */
   entry([storedKey, storedValue, revision, type]) {
-    const pair = [storedKey.subarray(this.#prefix.length), storedValue];
-    const subject = `the key "${storedKey.subarray(0, 100)}" or its value`;
-    const [key, value] = /** @type {[T, T | null]} */ (this.decode(pair, subject));
-    return { key, value, revision: BigInt(String(revision)), type: String(type) };
+    const subject = () => `the key "${storedKey.subarray(0, 100)}" or its value`;
+    const ownKey = this.#prefix.length > 0 ? storedKey.subarray(this.#prefix.length) : storedKey;
+    const key = /** @type {T} */ (this.decode(ownKey, subject));
+    const value = /** @type {T | null} */ (this.decode(storedValue, subject));
+    return { key, value, revision: BigInt(revision.toString()), type: type.toString() };
   }
 
   /**
    * Turns Buffers into strings. ioredis would replace invalid bytes, and so name another key.
    * @param {unknown} reply
-   * @param {string} subject
+   * @param {() => string} subject For an error.
    * @returns {unknown}
    */
-  decode(reply, subject = "the reply of the executed write") {
+  decode(reply, subject = () => "the reply of the executed write") {
     if (this.#buffers || typeof reply !== "object" || reply === null || reply instanceof Error) return reply;
     if (Array.isArray(reply)) return reply.map((item) => this.decode(item, subject));
     if (!Buffer.isBuffer(reply)) {
       return Object.fromEntries(Object.entries(reply).map(([name, item]) => [name, this.decode(item, subject)]));
     }
-    if (!isUtf8(reply)) throw new KelpError(`${subject} is not UTF-8; use new Kelp(redis, { buffers: true })`);
+    if (!isUtf8(reply)) throw new KelpError(`${subject()} is not UTF-8; use new Kelp(redis, { buffers: true })`);
     return reply.toString();
   }
 }

@@ -57,7 +57,7 @@ export async function call(redis, request) {
       if (redis.status === "end") throw new errors.UnavailableError("the connection is closed", { cause });
       firstFailure ??= cause.message;
       refreshSlots(redis);
-      await sleep(pauseMs(failures));
+      await sleep(jittered(PAUSE_MS_MIN * 2 ** failures));
       if (now() >= deadline) {
         const reasons = [...new Set([firstFailure, cause.message])].join("; then ");
         const message = `no reply within ${Math.round(request.withinMs)} ms: ${reasons}`;
@@ -193,12 +193,12 @@ export function nodeOptions(redis) {
 }
 
 /**
- * Exponential backoff with jitter.
- * @param {number} failures
+ * A pause of at most `ms`, and never over the longest one.
+ * @param {number} ms
  * @returns {number}
  */
-export function pauseMs(failures) {
-  return Math.min(PAUSE_MS_MIN * 2 ** failures, PAUSE_MS_MAX) * (1 - Math.random() / 2);
+export function jittered(ms) {
+  return Math.min(ms, PAUSE_MS_MAX) * (1 - Math.random() / 2);
 }
 
 /**

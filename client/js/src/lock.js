@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as check from "./arguments.js";
 import { now } from "./clock.js";
-import { callWithSpare, pauseMs } from "./connection.js";
+import { callWithSpare, jittered } from "./connection.js";
 import { LockLostError, LockTimeoutError } from "./errors.js";
 
 /** @import * as api from "../api.js" */
@@ -26,6 +26,10 @@ const TTL_MS_MAX = 7 * 24 * 3_600_000;
 const LATE_GRANTS_MAX = 3;
 // A lost lock expires by itself, so its release does not wait for the end of an outage.
 const CLEANUP_MS = 1000;
+// A waiter pauses for this share of the time that it has waited, which bounds the time that it loses.
+// A blocking read would be quicker, but would need a connection for each waiter.
+const POLL_SHARE = 1 / 20;
+const POLL_MS_MIN = 1;
 
 // Lua rounds integers from 2^53 on. So the sum of a counter is read again, and returned as digits.
 const IF_HELD = `if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
@@ -75,13 +79,14 @@ export class Lock {
    */
   static async acquire(commands, key, options) {
     const { waitMs = Infinity } = check.known(options, ["ttlMs", "waitMs", "keepAlive"]);
-    const end = now() + check.integer("waitMs", waitMs, 0);
+    check.integer("waitMs", waitMs, 0);
+    const began = now();
     const lock = new Lock(commands, key, options);
     for (let grants = 0; grants < LATE_GRANTS_MAX; grants++) {
-      for (let failures = 0; !(await lock.#take()); failures++) {
-        const left = end - now();
-        if (left <= 0) throw new LockTimeoutError(`the lock "${key}" was not free within ${waitMs} ms`);
-        await sleep(Math.min(pauseMs(failures), left));
+      while (!(await lock.#take())) {
+        const waited = now() - began;
+        if (waited >= waitMs) throw new LockTimeoutError(`the lock "${key}" was not free within ${waitMs} ms`);
+        await sleep(Math.min(jittered(Math.max(POLL_MS_MIN, waited * POLL_SHARE)), waitMs - waited));
       }
       if (await lock.#confirm()) {
         lock.#schedule();

@@ -152,7 +152,7 @@ class Range(RangeState, Generic[Data]):
         return self
 
     def __next__(self) -> Entry[Data]:
-        if entry := self._kelp._run(self._next()):
+        if entry := self._buffered() or self._kelp._run(self._next()):
             return entry
         raise StopIteration
 

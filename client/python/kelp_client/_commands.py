@@ -158,21 +158,27 @@ class Commands:
 
     def entry(self, reply: Sequence[Any]) -> Entry:
         key, value, revision, kind = reply
-        subject = f"the key {key[:100]!r} or its value"
-        key, value = self.decode([key, value], subject)
-        return Entry(key, value, int(revision), kind.decode())
+        decode = self._encoder.decode
+        try:
+            return Entry(decode(key), decode(value), int(revision), kind.decode())
+        except UnicodeDecodeError as error:
+            raise _undecodable(f"the key {key[:100]!r} or its value", error) from error
 
-    def decode(self, reply: Any, subject: str = "the reply of the executed write") -> Any:
+    def decode(self, reply: Any) -> Any:
         """Applies `decode_responses`. A failure in redis-py's parser would not name the key."""
         if isinstance(reply, list | set):
-            return [self.decode(item, subject) for item in reply]
+            return [self.decode(item) for item in reply]
         if isinstance(reply, dict):
-            return dict(self.decode(list(pair), subject) for pair in reply.items())
+            return dict(self.decode(list(pair)) for pair in reply.items())
         try:
             return self._encoder.decode(reply)
         except UnicodeDecodeError as error:
-            message = f"{subject} is not {error.encoding}; use a client without decode_responses"
-            raise _errors.KelpError(message) from error
+            raise _undecodable("the reply of the executed write", error) from error
+
+
+def _undecodable(subject: str, error: UnicodeDecodeError) -> _errors.KelpError:
+    message = f"{subject} is not {error.encoding}; use a client without decode_responses"
+    return _errors.KelpError(message)
 
 
 def _condition(revision: int | None) -> list[Word]:

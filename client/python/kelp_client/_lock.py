@@ -6,6 +6,7 @@ while the revision changes. The token is the revision of the write that took the
 
 import logging
 import math
+import random
 import threading
 import uuid
 from collections.abc import Callable, Iterator, Sequence
@@ -13,7 +14,7 @@ from contextlib import suppress
 from typing import Any
 
 from ._clock import now
-from ._commands import Commands, Steps, pauses
+from ._commands import PAUSE_SECONDS_MAX, Commands, Steps
 from ._errors import CLIENT_ERRORS, LockLostError, LockTimeoutError
 from ._values import Key, Seconds, Word, seconds
 
@@ -28,6 +29,9 @@ TTL_SECONDS_MIN, TTL_SECONDS_MAX = 0.01, 7 * 24 * 3600
 LATE_GRANTS_MAX = 3
 # A lost lock expires by itself, so its release does not wait for the end of an outage.
 CLEANUP_SECONDS = 1
+# A waiter pauses for this share of the time that it has waited, which bounds the time that it loses.
+# A blocking read would be quicker, but many of them could take the connections that a holder needs.
+POLL_SHARE, POLL_SECONDS_MIN = 1 / 20, 0.001
 
 # Lua rounds integers from 2^53 on. So the sum of a counter is read again, and returned as digits.
 _IF_HELD = """if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
@@ -89,13 +93,14 @@ class LockState:
 
     def _acquire(self, wait: Seconds | None) -> Steps[None]:
         wait = math.inf if wait is None else seconds("wait", wait, 0)
-        end, backoff = now() + wait, pauses()
+        began = now()
         for _ in range(LATE_GRANTS_MAX):
             while not (yield from self._take()):
-                left = end - now()
-                if left <= 0:
+                waited = now() - began
+                if waited >= wait:
                     raise LockTimeoutError(f"the lock {self.key!r} was not free within {wait} s")
-                yield min(next(backoff), left)
+                pause = min(max(POLL_SECONDS_MIN, waited * POLL_SHARE), PAUSE_SECONDS_MAX)
+                yield min(random.uniform(pause / 2, pause), wait - waited)
             # A late reply says only that the lock was taken once.
             with suppress(LockLostError):
                 if self._time_to_renewal() <= 0:

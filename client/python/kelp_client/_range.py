@@ -30,6 +30,13 @@ class RangeState:
             raise KelpError("a range has no revision before its first page; iterate over it first")
         return self._revision
 
+    def _buffered(self) -> Entry | None:
+        """The next entry, if it needs no command. That saves the steps of `_next` for most."""
+        try:
+            return self._commands.entry(self._page.popleft())
+        except IndexError:
+            return None
+
     def _next(self) -> Steps[Entry | None]:
         return self._reader.run(self._read())
 

@@ -158,7 +158,7 @@ class Range(RangeState, Generic[Data]):
         return self
 
     async def __anext__(self) -> Entry[Data]:
-        if entry := await self._kelp._run(self._next()):
+        if entry := self._buffered() or await self._kelp._run(self._next()):
             return entry
         raise StopAsyncIteration
 

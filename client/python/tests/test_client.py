@@ -219,6 +219,18 @@ class BlockingClient(unittest.TestCase):
         with self.kelp.lock(self.key, wait=0) as successor:
             assert successor.token > token
 
+    def test_a_waiter_pauses_for_a_small_share_of_its_wait(self):
+        pauses = []
+
+        def longest(_shortest, pause):
+            pauses.append((pause, time.monotonic() - began))
+            return pause
+
+        with self.kelp.lock(self.key), mock.patch("random.uniform", longest):
+            began = time.monotonic()
+            self.assertRaises(LockTimeoutError, self.kelp.lock, self.key, wait=2)
+        assert pauses and all(pause <= max(0.001, waited / 20) for pause, waited in pauses)
+
     def test_a_lock_returns_large_integers_exactly_or_raises(self):
         large, key = 2**60 + 1, self.key
         with self.kelp.lock(key + "lock") as lock:
