@@ -87,6 +87,7 @@ pub(crate) const BENCHMARKS: Scripts = Scripts {
         script("etcd [OPTIONS]", "Three nodes beside three of etcd"),
         script("failover [OPTIONS]", "How long writes wait after a fault of the leader"),
         script("heartbeat", "Time, allocations and instructions per frame and heartbeat"),
+        script("interfaces KELP [OPTIONS]", "Each client and API beside plain Redis commands"),
         script("reconnect [OPTIONS]", "How soon Redis clients log in again after a kill"),
         script("redis [OPTIONS]", "One node beside redis-server"),
         script("restart [OPTIONS]", "How soon a node with a long log serves after a kill"),
